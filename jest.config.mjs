@@ -1,7 +1,7 @@
 /** One configuration for every kind of test; the projects differ only in where their files are. */
 import { cache } from './tools/test/place.mjs';
 
-// Test processes and their daemons inherit it. See `changes/ordered-locks.ts` of the daemon.
+// Test processes and their daemons inherit it. See `core/changes/ordered-locks.ts` of the daemon.
 process.env['INCUS_TEST_LOCK_ORDER'] ??= '1';
 // See `host/lanes/blocking.ts` of the drivers.
 process.env['INCUS_TEST_BLOCKING_CALLS'] ??= '1';

@@ -10,7 +10,7 @@ const ARGUMENTS_MAX = 6;
 
 /** The constructors that are still too long, with their number of arguments. Never add a line or raise a number: split the class by job. */
 const LONG_CONSTRUCTORS: Readonly<Record<string, number>> = {
-  'apps/incusd/src/healing/shared-instances.ts': 7,
+  'apps/incusd/src/protection/healing/shared-instances.ts': 7,
   'apps/incusd/src/instances/create/instance-create.service.ts': 7,
   'apps/incusd/src/instances/lifecycle/guest-end.service.ts': 8,
   'apps/incusd/src/instances/lifecycle/instance-power.service.ts': 8,
@@ -66,7 +66,7 @@ function deletersBySystemTime(node: ts.Node, source: ts.SourceFile): string[] {
 test('only TrustedClock confirms a time, and nothing is pruned by the system time', () => {
   const sources = ['apps/incusd/src', 'libs/db/src'].flatMap(sourcesIn);
   expect(sources.filter(({ text }) => text.includes('as ConfirmedMs')).map(({ path }) => path)).toEqual([
-    'apps/incusd/src/member/trusted-clock.ts',
+    'apps/incusd/src/core/member/trusted-clock.ts',
   ]);
   const offenders = sources.flatMap(({ path, text }) => {
     if (/DELETE FROM \w+ WHERE [^'`]*(_at|_date) </.test(text) && !text.includes('ConfirmedMs')) return [path];
@@ -81,27 +81,27 @@ test('only TrustedClock confirms a time, and nothing is pruned by the system tim
 test('the daemon makes HTTP clients only in outgoing-calls.ts, and a project is named wherever a user chooses the address', () => {
   const using = (pattern: RegExp): string[] =>
     sourcesIn('apps/incusd/src')
-      .filter(({ path, text }) => pattern.test(text) && !path.endsWith('config/outgoing-calls.ts'))
+      .filter(({ path, text }) => pattern.test(text) && !path.endsWith('core/config/outgoing-calls.ts'))
       .map(({ path }) => path.slice('apps/incusd/src/'.length))
       .sort();
   expect(using(/new (Web|Service)Client\(|(await|return|=) fetch\(/)).toEqual([]);
   // These connect to addresses that only administrators of the server set. Anything else takes projectWeb or withProjectProxies.
   expect(using(/\b(serviceClient|serverWeb|configuredProxies)\(/)).toEqual([
-    'access/openfga/openfga-rights.ts',
-    'audit/audit-webhook.service.ts',
-    'backup-repositories/core/restic-runner.ts',
-    'events/targets/event-targets.service.ts',
+    'core/access/openfga/openfga-rights.ts',
+    'core/events/targets/event-targets.service.ts',
+    'identity/audit/audit-webhook.service.ts',
     'identity/logins.ts',
     'identity/openfga/openfga-tuples.service.ts',
     'instances/core/instance-types.ts',
-    'notifications/notification-sender.ts',
+    'monitoring/notifications/notification-sender.ts',
+    'protection/backups/core/restic-runner.ts',
   ]);
   // These connect to the daemon itself, or to a member.
   expect(using(/^import .*\b(request|get)\b.* from 'node:https?'/m)).toEqual([
-    'cluster-log/recovery-commands.ts',
-    'healing/deputy/lease-questions.ts',
-    'http/own-requests.ts',
-    'member/member-client.ts',
+    'core/http/own-requests.ts',
+    'core/member/member-client.ts',
+    'daemon/cluster-log/recovery-commands.ts',
+    'protection/healing/deputy/lease-questions.ts',
   ]);
 });
 

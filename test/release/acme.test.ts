@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { Warning } from '@incus/api/server/warning.js';
-import { isGoodFor } from '../../apps/incusd/src/acme/acme-settings.js';
+import { isGoodFor } from '../../apps/incusd/src/cluster/acme/acme-settings.js';
 import { AcmeCa, EAB } from '../fixtures/acme-ca.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { RecordKind } from '../../apps/incusd/src/changes/records.js';
+import type { RecordKind } from '../../apps/incusd/src/core/changes/records.js';
 import { COMBINED_CHANGES } from '../fixtures/interruptions/combined-changes.js';
 import { Interrupter } from '../fixtures/interruptions/interrupter.js';
 import { SIMPLE_CHANGES } from '../fixtures/interruptions/simple-changes.js';
@@ -23,7 +23,7 @@ const INTERRUPTED: Readonly<Record<RecordKind, typeof HERE | string>> = {
   'volume-snapshot-rename': HERE,
   'daemon-storage-move': 'changes no pool through its driver: apps/incusd/src/storage/daemon-storage/daemon-storage.test.ts',
   'pool-creation': HERE,
-  'cluster-creation': 'needs a member of a cluster: apps/incusd/src/changes/cluster-creations.test.ts',
+  'cluster-creation': 'needs a member of a cluster: apps/incusd/src/core/changes/cluster-creations.test.ts',
   'bucket-creation': HERE,
   'gateway-change': 'needs Ceph: test/release/cephobject-faults.test.ts',
 };

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { pino } from 'pino';
-import { DiskReserve } from '../../apps/incusd/src/member/disk-reserve.js';
+import { DiskReserve } from '../../apps/incusd/src/core/member/disk-reserve.js';
 import { fillDisk } from '../fixtures/fill-disk.js';
 
 const store = { isWaiting: false, acceptWhileFull: (): void => undefined };

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { UsageHistory } from '@incus/api/host/usage.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import { SERVER_KEY, UsageStore } from '../../apps/incusd/src/usage-history/usage-store.js';
+import { SERVER_KEY, UsageStore } from '../../apps/incusd/src/monitoring/usage-history/usage-store.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { TestEtcd } from '../fixtures/etcd.js';
 import { S3Client } from '../fixtures/s3-client.js';

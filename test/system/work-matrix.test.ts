@@ -6,10 +6,10 @@ import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { getBackupRepository } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { BootOrder } from '../../apps/incusd/src/instances/startup/boot-order.js';
-import { OperationsService } from '../../apps/incusd/src/operations/operations.service.js';
-import { runScheduled } from '../../apps/incusd/src/operations/scheduled-work.js';
-import type { WorkKind } from '../../apps/incusd/src/operations/slow-work.js';
-import { WorkScheduler } from '../../apps/incusd/src/operations/work-scheduler.js';
+import { OperationsService } from '../../apps/incusd/src/core/operations/operations.service.js';
+import { runScheduled } from '../../apps/incusd/src/core/operations/scheduled-work.js';
+import type { WorkKind } from '../../apps/incusd/src/core/operations/slow-work.js';
+import { WorkScheduler } from '../../apps/incusd/src/core/operations/work-scheduler.js';
 import { DaemonSlice } from '../fixtures/daemon-slice.js';
 import { unified } from '../fixtures/images-slice.js';
 import { RoleHolder } from '../fixtures/role-holder.js';
@@ -117,7 +117,7 @@ const ROWS: Readonly<Record<WorkKind, Row | string>> = {
     request: ({ project }) =>
       slice.get(BootOrder).start([slice.store.readNow((view) => getInstance(view, project, 'web'))], never, () => Promise.resolve()),
   },
-  replication: 'needs a cluster: apps/incusd/src/replication/sending/timetable.test.ts',
+  replication: 'needs a cluster: apps/incusd/src/protection/replication/sending/timetable.test.ts',
 };
 
 const tried = Object.entries(ROWS).flatMap(([kind, row]) => (typeof row === 'string' ? [] : [[kind as WorkKind, row] as const]));

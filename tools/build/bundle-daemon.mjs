@@ -56,11 +56,11 @@ const ENTRIES = {
   // Loaded at the first use of a passkey.
   [`${dist}/identity/browser/webauthn.js`]: `${dist}/incusd-webauthn.cjs`,
   // Loaded for the first e-mail.
-  [`${dist}/notifications/channels/smtp.js`]: `${dist}/incusd-smtp.cjs`,
+  [`${dist}/monitoring/notifications/channels/smtp.js`]: `${dist}/incusd-smtp.cjs`,
   // The process that serves buckets.
-  [`${dist}/buckets/s3/main.js`]: `${dist}/incusd-s3.cjs`,
+  [`${dist}/storage/buckets/s3/main.js`]: `${dist}/incusd-s3.cjs`,
   // The process that renews the lease without the daemon.
-  [`${dist}/healing/deputy/main.js`]: `${dist}/incusd-deputy.cjs`,
+  [`${dist}/protection/healing/deputy/main.js`]: `${dist}/incusd-deputy.cjs`,
   // The process that parses the files of other hypervisors.
   'libs/drivers/dist/image/parsers/main.js': `${dist}/incusd-parsers.cjs`,
   // Beside the daemon, whose threads and native add-ons it uses.

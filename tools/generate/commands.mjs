@@ -6,8 +6,8 @@ import { GLOBAL_FLAGS } from '../../apps/incus/dist/cli/global-flags.js';
 import { flagLines } from '../../apps/incus/dist/cli/help.js';
 import { pagesOf } from '../../apps/incus/dist/commands/manpage/page.js';
 import { COMMANDS } from '../../apps/incus/dist/commands/tree.js';
-import { CLUSTER_USAGE } from '../../apps/incusd/dist/cluster-log/cluster-log.js';
-import { USAGE } from '../../apps/incusd/dist/usage.js';
+import { CLUSTER_USAGE } from '../../apps/incusd/dist/daemon/cluster-log/cluster-log.js';
+import { USAGE } from '../../apps/incusd/dist/daemon/usage.js';
 import { TAKEOVER_USAGE } from '../../apps/lxd-to-incus/dist/command.js';
 
 /** @typedef {ReturnType<typeof pagesOf>[number]} Page */

@@ -5,10 +5,10 @@
 import 'reflect-metadata';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { FEATURES } from '../../apps/incusd/dist/daemon.module.js';
-import { servedRoutes, unnamed } from '../../apps/incusd/dist/http/served-routes.js';
-import { SERVED_UPGRADES } from '../../apps/incusd/dist/http/served-upgrades.js';
-import { missingSettings } from '../../apps/incusd/dist/metadata/missing-settings.js';
+import { FEATURES } from '../../apps/incusd/dist/daemon/daemon.module.js';
+import { servedRoutes, unnamed } from '../../apps/incusd/dist/core/http/served-routes.js';
+import { SERVED_UPGRADES } from '../../apps/incusd/dist/core/http/served-upgrades.js';
+import { missingSettings } from '../../apps/incusd/dist/daemon/metadata/missing-settings.js';
 import { supportedExtensions } from '../../apps/incusd/dist/server/supported-extensions.js';
 import { CONTRACT } from '../../libs/api/dist/server/contract.generated.js';
 import { API_EXTENSIONS } from '../../libs/api/dist/server/extensions.js';

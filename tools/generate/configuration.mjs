@@ -2,7 +2,7 @@
 import 'reflect-metadata';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { configurationMetadata } from '../../apps/incusd/dist/metadata/config-metadata.js';
+import { configurationMetadata } from '../../apps/incusd/dist/daemon/metadata/config-metadata.js';
 import { networkTypes } from '../../libs/drivers/dist/network/registry.js';
 import { STORAGE_DRIVERS } from '../../libs/drivers/dist/storage/registry.js';
 

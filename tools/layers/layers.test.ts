@@ -22,8 +22,8 @@ test('every form of import is found, but none in a comment or a string', () => {
 const TARGETS = {
   'libs/db/src/store/store.ts': [],
   'apps/incusd/src/main.ts': [],
-  'apps/incusd/src/images/a.controller.ts': [],
-  'apps/incusd/src/images/a.module.ts': [],
+  'apps/incusd/src/server/a.controller.ts': [],
+  'apps/incusd/src/server/a.module.ts': [],
 };
 
 test.each([
@@ -35,9 +35,9 @@ test.each([
   ['libs/db/src/a.ts', 'yaml', 'yaml stays in'],
   ['libs/base/src/a.ts', 'fs', 'import nothing from Node'],
   ['libs/db/src/a.ts', 'node:child_process', 'starts processes'],
-  ['apps/incusd/src/images/a.ts', '../main.js', 'puts the daemon together'],
-  ['apps/incusd/src/images/a.ts', './a.controller.js', 'controllers are known'],
-  ['apps/incusd/src/images/a.service.ts', './a.module.js', 'services do not know'],
+  ['apps/incusd/src/server/a.ts', '../main.js', 'puts the daemon together'],
+  ['apps/incusd/src/server/a.ts', './a.controller.js', 'controllers are known'],
+  ['apps/incusd/src/server/a.service.ts', './a.module.js', 'services do not know'],
   ['tools/a.mjs', './missing.mjs', 'no unresolved imports'],
   ['tools/a.mjs', 'missing-package', 'no unresolved imports'],
   ['tools/a.mjs', 'ws/missing', 'no unresolved imports'],

@@ -23,26 +23,27 @@ const orders = {
   'apps/console/src/pages':
     'login objects backups replication protection apps instances storage networks images profiles projects cluster access activity settings setup overview',
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
-  'apps/incusd/src': `config access member http events operations warnings changes workflows files web-pages networks storage buckets drivers images
-    instances host-state profiles projects apply server certificates identity audit cluster acme guest-api backup-repositories evacuation replication
-    stacks healing floating reboots protection health notifications support metrics usage-history cluster-log metadata`,
-  'apps/incusd/src/access': 'openfga scriptlet',
-  'apps/incusd/src/apply': 'core kinds run updates',
-  'apps/incusd/src/backup-repositories': 'core jobs restoring server making upkeep',
-  'apps/incusd/src/buckets': 'protocol objects core s3 exports',
-  'apps/incusd/src/health': 'facts checks',
-  'apps/incusd/src/notifications': 'channels',
-  'apps/incusd/src/cluster': 'log members groups join peers recovery upgrade',
-  'apps/incusd/src/identity': 'groups oidc openfga tokens browser',
-  'apps/incusd/src/instances': `core oci id-maps devices admission spec placement guest health-checks listing ports lifecycle update
+  'apps/incusd/src': 'core networks storage instances projects server identity cluster protection stacks monitoring daemon',
+  'apps/incusd/src/core': 'config access member http events operations warnings changes workflows files web-pages',
+  'apps/incusd/src/protection': 'backups replication healing floating status setup',
+  'apps/incusd/src/monitoring': 'health notifications support metrics usage-history',
+  'apps/incusd/src/core/access': 'openfga scriptlet',
+  'apps/incusd/src/stacks/apply': 'core kinds run updates',
+  'apps/incusd/src/protection/backups': 'core jobs restoring server making upkeep',
+  'apps/incusd/src/storage/buckets': 'protocol objects core s3 exports',
+  'apps/incusd/src/monitoring/health': 'facts checks',
+  'apps/incusd/src/monitoring/notifications': 'channels',
+  'apps/incusd/src/cluster': 'log members groups join peers recovery upgrade acme evacuation reboots',
+  'apps/incusd/src/identity': 'certificates groups oidc openfga tokens browser audit',
+  'apps/incusd/src/instances': `drivers images core oci id-maps devices admission spec placement guest health-checks listing ports lifecycle update
     create logs rebuild exports imports snapshots in-place migration startup recover access console exec files metadata nbd disk-views nvram
-    debug publish`,
+    debug publish guest-api`,
   'apps/incusd/src/instances/devices': 'host disk nic proxy tpm',
   'apps/incusd/src/networks': `core state rules watches integrations mesh listeners reconcile ovn address-sets acls forwards load-balancers peers
     nics leases dns zones bgp listing lifecycle`,
-  'apps/incusd/src/replication': 'core sending holding receiving moving',
+  'apps/incusd/src/protection/replication': 'core sending holding receiving moving',
   'apps/incusd/src/storage': `core snapshots migration exports pools custom-volumes daemon-storage volume-files volume-snapshots
-    volume-exports volume-copies volume-migration volume-listing dependents instance-volumes`,
+    volume-exports volume-copies volume-migration volume-listing dependents instance-volumes buckets`,
   'apps/lxd-to-incus/src': 'database host files checks ovn cluster',
   'apps/incusd/src/instances/migration': 'ends live refresh server copy move',
   'libs/api/src': 'values filter host access images instances networks devices projects storage cluster server',
@@ -91,8 +92,9 @@ const npmOnlyIn = {
 };
 /** These work on `/proc`, `/sys` and the daemon's own records. See `host/lanes/blocking.ts`. */
 const MAY_BLOCK = [
-  '^apps/incusd/src/(access|acme|audit|cluster|cluster-log|config|floating|identity|member|networks|notifications|operations/history)/',
-  '^apps/incusd/src/(activation|main|server/database-patch|buckets/s3/s3-process)[.]ts$',
+  '^apps/incusd/src/core/(access|config|member|operations/history)/',
+  '^apps/incusd/src/(cluster(?!/evacuation|/reboots)|daemon/cluster-log|identity|monitoring/notifications|networks|protection/floating)/',
+  '^apps/incusd/src/(daemon/activation|main|server/database-patch|storage/buckets/s3/s3-process)[.]ts$',
   '^apps/incusd/src/instances/(id-maps/id-maps|imports/nic-targets|update/device-monitor)[.]ts$',
   '^libs/drivers/src/(documents|network|ovsdb|host/(checks|files|kernel|network|programs|sockets|usage))/',
   '^libs/drivers/src/instance/(fake/|lease/|nics/|proxies/|qemu/host/|run-record)',
@@ -140,9 +142,7 @@ export const RULES = [
   {
     name: 'features do not import what puts the daemon together',
     from: { path: '^apps/incusd/src/[^/]+/', pathNot: '[.]test[.]ts$' },
-    to: {
-      path: '^apps/incusd/src/(main|application|daemon[.]module|start-order|record-handlers|change-participants|workflow-kinds)[.]ts$',
-    },
+    to: { path: '^apps/incusd/src/main[.]ts$' },
   },
   {
     name: 'controllers are known to their module only, and to those that extend them',

@@ -40,14 +40,20 @@ const release = below('test/release');
 /** Every suite with `sources` also depends on these. */
 export const COMMON_SOURCES = ['package-lock.json', 'libs/base/', 'test/fixtures/', 'test/harness/', ...drivers('host/')];
 const STORAGE = [...drivers('storage/ disk/'), ...daemon('storage/')];
-const INSTANCES = [...drivers('instance/ image/'), 'libs/drivers/native/', ...daemon('instances/ images/ guest-api/')];
+const INSTANCES = [...drivers('instance/ image/'), 'libs/drivers/native/', ...daemon('instances/ instances/images/ instances/guest-api/')];
 const VMS = [...drivers('instance/qemu/ instance/uefi/ instance/spec/ disk/'), 'libs/drivers/native/', ...daemon('instances/')];
 const NETWORKS = [...drivers('network/ ovsdb/'), ...daemon('networks/ instances/devices/ instances/ports/')];
-const CLUSTER = ['libs/cluster/', 'libs/db/', 'libs/scheduler/', 'proto/', ...daemon('cluster member/ evacuation/ healing/')];
-const FAILOVERS = ['libs/drivers/native/', ...drivers('instance/lease/'), ...daemon('replication/')];
-const BACKUPS = [...drivers('restic/'), ...daemon('backup-repositories/'), ...STORAGE];
-const CLIENTS = ['apps/incus/', 'libs/api/', 'libs/client/', ...daemon('http/')];
-const CONSOLE = ['apps/console/', 'libs/api/', 'libs/client/', ...daemon('web-pages/ identity/')];
+const CLUSTER = [
+  'libs/cluster/',
+  'libs/db/',
+  'libs/scheduler/',
+  'proto/',
+  ...daemon('cluster/ daemon/cluster-log/ core/member/ protection/healing/'),
+];
+const FAILOVERS = ['libs/drivers/native/', ...drivers('instance/lease/'), ...daemon('protection/replication/')];
+const BACKUPS = [...drivers('restic/'), ...daemon('protection/backups/'), ...STORAGE];
+const CLIENTS = ['apps/incus/', 'libs/api/', 'libs/client/', ...daemon('core/http/')];
+const CONSOLE = ['apps/console/', 'libs/api/', 'libs/client/', ...daemon('core/web-pages/ identity/')];
 const TAKEOVER = ['apps/lxd-to-incus/', 'libs/db/src/takeover/', 'libs/db/src/migrations/'];
 const PACKAGES = ['bin/', 'deploy/', 'package.json', 'tools/'];
 
@@ -141,16 +147,16 @@ export const SUITES = [
   onHost('system', ['test/system/'], 'packaged Node', 'previous release', 'S3 server'),
   { name: 'simulation', tier: 'test', tests: ['test/simulation/'], needs: BUILT },
 
-  forRelease('acme', 'acme.', daemon('acme/'), drivers('acme/')),
-  forRelease('applications', 'application-containers. compose. docker-inside. health-checks.', INSTANCES, CLIENTS, daemon('apply/')),
+  forRelease('acme', 'acme.', daemon('cluster/acme/'), drivers('acme/')),
+  forRelease('applications', 'application-containers. compose. docker-inside. health-checks.', INSTANCES, CLIENTS, daemon('stacks/apply/')),
   slow(
     'release/availability',
     release('availability.'),
-    [...CLUSTER, ...FAILOVERS, ...daemon('floating/'), 'test/bench/availability/'],
+    [...CLUSTER, ...FAILOVERS, ...daemon('protection/floating/'), 'test/bench/availability/'],
     'stack servers',
   ),
   forRelease('backups', 'all-servers-lost. backup- direct-backups. s3-server.', BACKUPS),
-  forRelease('buckets', 'buckets cephobject', daemon('buckets/ backup-repositories/'), STORAGE),
+  forRelease('buckets', 'buckets cephobject', daemon('storage/buckets/ protection/backups/'), STORAGE),
   forRelease('ceph', 'ceph-', STORAGE, CLUSTER),
   forRelease('clients', 'ansible. cli-stock-objects. client-70.', CLIENTS),
   forRelease(
@@ -163,27 +169,32 @@ export const SUITES = [
   forRelease('instances', 'dependent-volumes. disk-devices. foreign-disks. instance-settings. interruptions.', INSTANCES, STORAGE),
   forRelease('imports', 'guest-import', INSTANCES, STORAGE, CLIENTS),
   forRelease('manual', 'manual.', ['README.md', 'docs/', 'test/manual/'], CLIENTS),
-  forRelease('networks', 'bridge-projects. host-repair. network-extensions. other-firewalls. ovn-', NETWORKS, daemon('host-state/')),
-  slow('release/compose-upgrade', release('compose-upgrade.'), [...INSTANCES, ...CLIENTS, ...daemon('apply/')], 'released daemons'),
+  forRelease('networks', 'bridge-projects. host-repair. network-extensions. other-firewalls. ovn-', NETWORKS, daemon('server/host-state/')),
+  slow('release/compose-upgrade', release('compose-upgrade.'), [...INSTANCES, ...CLIENTS, ...daemon('stacks/apply/')], 'released daemons'),
   slow(
     'release/upgrades',
     release('cluster-upgrade. upgrade-from-'),
-    [...CLUSTER, ...BACKUPS, ...daemon('replication/')],
+    [...CLUSTER, ...BACKUPS, ...daemon('protection/replication/')],
     'released daemons',
   ),
-  slow('release/stacks', release('stacks.'), [...INSTANCES, ...NETWORKS, ...CLIENTS, ...daemon('apply/ stacks/')], 'stack servers'),
+  slow('release/stacks', release('stacks.'), [...INSTANCES, ...NETWORKS, ...CLIENTS, ...daemon('stacks/apply/ stacks/')], 'stack servers'),
   slow(
     'release/reverse-proxy',
     release('reverse-proxy.'),
-    [...CONSOLE, ...daemon('http/'), 'docs/access/reverse-proxy.md'],
+    [...CONSOLE, ...daemon('core/http/'), 'docs/access/reverse-proxy.md'],
     'stack servers',
   ),
-  forRelease('mesh', 'mesh-', NETWORKS, daemon('host-state/ health/')),
-  forRelease('notifications', 'notifications.', daemon('notifications/ health/'), CLUSTER),
-  forRelease('replication', 'replication stalled-member-healing.', daemon('replication/ healing/ reboots/ protection/'), STORAGE),
+  forRelease('mesh', 'mesh-', NETWORKS, daemon('server/host-state/ monitoring/health/')),
+  forRelease('notifications', 'notifications.', daemon('monitoring/notifications/ monitoring/health/'), CLUSTER),
+  forRelease(
+    'replication',
+    'replication stalled-member-healing.',
+    daemon('protection/replication/ protection/healing/ cluster/reboots/ protection/status/ protection/setup/'),
+    STORAGE,
+  ),
   forRelease('takeover', 'takeover. takeover-cluster.', TAKEOVER),
   slow('release/vms', release('debian-machine. disk-views. live-migration. machine- vm-'), VMS, ...FOR_RELEASE, 'other QEMUs'),
-  variant('conformance-live', ['test/conformance/'], ['libs/api/', 'apps/incusd/src/http/'], 'stock daemon 7.0'),
+  variant('conformance-live', ['test/conformance/'], ['libs/api/', 'apps/incusd/src/core/http/'], 'stock daemon 7.0'),
   slow('release/install', release('readme-install.'), ['README.md', 'test/installed/', ...PACKAGES], 'build hosts'),
 
   {
@@ -203,7 +214,11 @@ export const SUITES = [
   })),
 
   {
-    ...slow('real-host', ['test/real-host/'], [...PACKAGES, ...INSTANCES, ...NETWORKS, ...daemon('apply/ stacks/ health/')]),
+    ...slow(
+      'real-host',
+      ['test/real-host/'],
+      [...PACKAGES, ...INSTANCES, ...NETWORKS, ...daemon('stacks/apply/ stacks/ monitoring/health/')],
+    ),
     needs: [...BUILT, 'types', 'real host', 'packaged Node', 'packages of 0.3.0'],
     cores: 'one',
   },

@@ -1,6 +1,6 @@
 import 'reflect-metadata';
 import { messageOf } from '@incus/base/fault.js';
-import { readSettings } from '@incus/incusd-app/config/settings.js';
+import { readSettings } from '@incus/incusd-app/core/config/settings.js';
 import { runTakeover } from './command.js';
 
 // Not awaited: the bundle is a script.

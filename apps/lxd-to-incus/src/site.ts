@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { SourceDatabase } from '@incus/db/takeover/source-database.js';
-import type { Paths, Settings } from '@incus/incusd-app/config/settings.js';
+import type { Paths, Settings } from '@incus/incusd-app/core/config/settings.js';
 import { type DaemonPlace, ownPlace } from './host/daemon-place.js';
 import type { Drivers } from './host/drivers.js';
-import { takeoverDirectory } from '@incus/incusd-app/config/foreign-state.js';
+import { takeoverDirectory } from '@incus/incusd-app/core/config/foreign-state.js';
 import { type SourceServer } from './host/source-server.js';
 
 import { sourceMembers } from '@incus/db/takeover/members.js';

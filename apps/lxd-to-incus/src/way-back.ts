@@ -18,7 +18,7 @@ import {
   stopStartingDaemon,
 } from './host/daemon-place.js';
 import { renameTarget, unmountInside } from './files/file-systems.js';
-import { takeoverDirectory } from '@incus/incusd-app/config/foreign-state.js';
+import { takeoverDirectory } from '@incus/incusd-app/core/config/foreign-state.js';
 import { isWithin } from '@incus/base/paths.js';
 import { TakeoverJournal } from './files/journal.js';
 import { setEphemeral, startAgain } from './host/running-instances.js';

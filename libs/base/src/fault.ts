@@ -2,7 +2,7 @@ import { hideUrlSecrets } from './url-secrets.js';
 
 /**
  * What can go wrong and is expected to. The kind says what the caller may do about it; only the HTTP edge
- * (`apps/incusd/src/http/fault.filter.ts`) knows status numbers.
+ * (`apps/incusd/src/core/http/fault.filter.ts`) knows status numbers.
  *
  * `unavailable` is the only kind worth retrying.
  */

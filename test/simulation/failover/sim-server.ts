@@ -6,8 +6,8 @@ import { findFence, liftFence, putTentativeFence, withdrawFence } from '@incus/d
 import { changeReplica, commitCopy, findReplica, NO_COPY } from '@incus/db/repositories/replication/replicas.repository.js';
 import { copiedPart } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
-import { hasStayed } from '../../../apps/incusd/src/healing/has-stayed.js';
-import { planOn } from '../../../apps/incusd/src/replication/core/own-plan.js';
+import { hasStayed } from '../../../apps/incusd/src/protection/healing/has-stayed.js';
+import { planOn } from '../../../apps/incusd/src/protection/replication/core/own-plan.js';
 import { AT, KEY } from '../../fixtures/replicated-rows.js';
 import type { Seeded } from '../seeded.js';
 import type { StoreMember } from '../store/store-member.js';

@@ -1,5 +1,5 @@
 import { putLease } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
-import { fencedByMs, leaseMsOf } from '../../../apps/incusd/src/healing/terms.js';
+import { fencedByMs, leaseMsOf } from '../../../apps/incusd/src/protection/healing/terms.js';
 import { insertReplicated } from '../../fixtures/replicated-rows.js';
 import { Seeded } from '../seeded.js';
 import { History } from '../store/history.js';

@@ -6,7 +6,7 @@ import { Stamp } from '../../build/stamp.mjs';
 const root = join(import.meta.dirname, '../../..');
 const target = join(root, 'docs/reference/openapi.json');
 const libraries = readdirSync(join(root, 'libs')).map((name) => `libs/${name}/dist`);
-const inputs = [...libraries, 'apps/incusd/src', 'apps/incusd/dist/http', 'tools/generate', 'package.json', 'package-lock.json'];
+const inputs = [...libraries, 'apps/incusd/src', 'apps/incusd/dist/core/http', 'tools/generate', 'package.json', 'package-lock.json'];
 const stamp = new Stamp(join(root, '.build/openapi.stamp'), {
   inputs: inputs.map((path) => join(root, path)),
   outputs: [target],

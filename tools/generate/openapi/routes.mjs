@@ -1,6 +1,6 @@
 /** Finds the routes and their handlers. */
 import { declarationOf, decoratorOf, sources, textOf, ts } from './program.mjs';
-import { SERVED_UPGRADES } from '../../../apps/incusd/dist/http/served-upgrades.js';
+import { SERVED_UPGRADES } from '../../../apps/incusd/dist/core/http/served-upgrades.js';
 
 /** @import TS from '@typescript/typescript6' */
 

@@ -19,14 +19,14 @@ import {
   ClusterMembersPostSchema,
   ClusterPutSchema,
 } from '@incus/api/cluster/cluster.schema.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
-import { fingerprintOf } from '../http/identify.js';
-import { type AnswerTo, Serves } from '../http/internal-route.js';
-import { listReply } from '../http/list.js';
-import { mergePatch } from '../http/patch.js';
-import { accepted, checkIfMatch, type Reply, sync } from '../http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../http/request.js';
-import type { RequestOf } from '../member/internal-calls.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../core/access/caller.js';
+import { fingerprintOf } from '../core/http/identify.js';
+import { type AnswerTo, Serves } from '../core/http/internal-route.js';
+import { listReply } from '../core/http/list.js';
+import { mergePatch } from '../core/http/patch.js';
+import { accepted, checkIfMatch, type Reply, sync } from '../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../core/http/request.js';
+import type { RequestOf } from '../core/member/internal-calls.js';
 import { ClusterAdmission } from './join/cluster-admission.service.js';
 import { ClusterCertificateService } from './members/cluster-certificate.service.js';
 import { ClusterLeave } from './members/cluster-leave.service.js';

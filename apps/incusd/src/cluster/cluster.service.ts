@@ -8,14 +8,14 @@ import type { EtcdAccess } from '@incus/cluster/etcd/etcd-folder.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import type { Store } from '@incus/db/store/store.js';
 import { asksForWitness } from '@incus/api/cluster/witness.js';
-import type { Caller } from '../access/caller.js';
-import { parseListenAddress } from '../http/listeners.js';
-import type { Operation } from '../operations/operation.js';
-import { OperationsService } from '../operations/operations.service.js';
-import { LocalStoreOf, StoreOf } from '../store.port.js';
+import type { Caller } from '../core/access/caller.js';
+import { parseListenAddress } from '../core/http/listeners.js';
+import type { Operation } from '../core/operations/operation.js';
+import { OperationsService } from '../core/operations/operations.service.js';
+import { LocalStoreOf, StoreOf } from '../core/store.port.js';
 import { ClusterJoin } from './join/cluster-join.service.js';
 import { memberKeysOf } from './members/member-keys.js';
-import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import { type ThisMember, ThisMemberOf } from '../core/member/this-member.js';
 import { ClusterBootstrap } from './join/cluster-bootstrap.service.js';
 
 /** `/1.0/cluster`: whether this server is clustered, and how it enables clustering or joins a cluster. */

@@ -3,11 +3,11 @@ import { invalid } from '@incus/base/fault.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { findNodeOfMember } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type AnswerTo, Serves } from '../http/internal-route.js';
-import { sync } from '../http/reply.js';
-import type { RequestOf } from '../member/internal-calls.js';
-import { type Peers, PeersOf } from '../member/peers.js';
-import { LocalStoreOf, StoreOf } from '../store.port.js';
+import { type AnswerTo, Serves } from '../core/http/internal-route.js';
+import { sync } from '../core/http/reply.js';
+import type { RequestOf } from '../core/member/internal-calls.js';
+import { type Peers, PeersOf } from '../core/member/peers.js';
+import { LocalStoreOf, StoreOf } from '../core/store.port.js';
 import { changeLog } from './log/log-changes.js';
 
 const MEMBERSHIP_MS = 10_000;

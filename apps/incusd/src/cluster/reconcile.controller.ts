@@ -1,14 +1,14 @@
 import { Controller, Inject } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type AnswerTo, Serves } from '../http/internal-route.js';
-import { sync } from '../http/reply.js';
-import type { ApplyFailure } from '../member/apply-failures.js';
-import type { RequestOf } from '../member/internal-calls.js';
+import { type AnswerTo, Serves } from '../core/http/internal-route.js';
+import { sync } from '../core/http/reply.js';
+import type { ApplyFailure } from '../core/member/apply-failures.js';
+import type { RequestOf } from '../core/member/internal-calls.js';
 import { NetworkAclsService } from '../networks/acls/network-acls.service.js';
 import { NetworksReconciler } from '../networks/reconcile/networks.reconciler.js';
 import { PoolsReconciler } from '../storage/pools/pools.reconciler.js';
-import { StoreOf } from '../store.port.js';
+import { StoreOf } from '../core/store.port.js';
 import { ClusterCertificateReconciler } from './members/cluster-certificate.reconciler.js';
 
 /** The member that sends the request has committed the change, so this replica receives it soon. */

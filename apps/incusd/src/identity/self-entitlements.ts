@@ -1,13 +1,13 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import type { AuthEntitlements } from '@incus/api/access/auth-login.js';
 import type { ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
-import { authorizerOf } from '../access/authorizer.js';
-import type { Caller } from '../access/caller.js';
-import { type EffectiveProject, meets } from '../access/decide.js';
-import { type Entitlement, FEATURE_OF, MODEL, type ObjectRef, type ObjectType, SERVER } from '../access/entitlements.js';
-import type { Need } from '../access/needs.js';
-import { OpenFgaAuthorizer } from '../access/openfga/openfga-authorizer.js';
-import type { Question } from '../access/openfga/openfga-questions.js';
+import { authorizerOf } from '../core/access/authorizer.js';
+import type { Caller } from '../core/access/caller.js';
+import { type EffectiveProject, meets } from '../core/access/decide.js';
+import { type Entitlement, FEATURE_OF, MODEL, type ObjectRef, type ObjectType, SERVER } from '../core/access/entitlements.js';
+import type { Need } from '../core/access/needs.js';
+import { OpenFgaAuthorizer } from '../core/access/openfga/openfga-authorizer.js';
+import type { Question } from '../core/access/openfga/openfga-questions.js';
 
 const TYPES = Object.keys(MODEL) as readonly ObjectType[];
 const entitlementsOfType = (type: ObjectType): Entitlement[] => Object.keys(MODEL[type]) as Entitlement[];

@@ -1,9 +1,9 @@
 import { Controller, Delete, Inject } from '@nestjs/common';
 import { isTrue } from '@incus/api/values/go-text.js';
-import type { Caller } from '../access/caller.js';
-import { accepted, type Reply } from '../http/reply.js';
-import { CallerOf, PathName, QueryOf } from '../http/request.js';
-import { OperationsService } from '../operations/operations.service.js';
+import type { Caller } from '../core/access/caller.js';
+import { accepted, type Reply } from '../core/http/reply.js';
+import { CallerOf, PathName, QueryOf } from '../core/http/request.js';
+import { OperationsService } from '../core/operations/operations.service.js';
 import { resourcesOf } from './core/instance-resources.js';
 import { InstancesService } from './listing/instances.service.js';
 import { ForcedDeletes } from './update/forced-deletes.js';

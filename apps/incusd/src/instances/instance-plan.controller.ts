@@ -3,9 +3,9 @@ import type { ChangeEffect, ChangePlan, InstancePlanPost } from '@incus/api/serv
 import { InstancePlanPostSchema } from '@incus/api/server/change-plan.schema.js';
 import { invalid } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import type { Caller } from '../access/caller.js';
-import { type Reply, sync } from '../http/reply.js';
-import { CallerOf, Json, PathName, QueryOf } from '../http/request.js';
+import type { Caller } from '../core/access/caller.js';
+import { type Reply, sync } from '../core/http/reply.js';
+import { CallerOf, Json, PathName, QueryOf } from '../core/http/request.js';
 import { InstancesService } from './listing/instances.service.js';
 import { InstancePostService } from './migration/instance-post.service.js';
 import { InstanceRebuildService } from './rebuild/instance-rebuild.service.js';

@@ -1,9 +1,9 @@
 import { Controller, Get, Inject, Put } from '@nestjs/common';
 import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
 import { InstanceStatePutSchema } from '@incus/api/instances/instance-state.schema.js';
-import type { Caller } from '../access/caller.js';
-import { accepted, type Reply, sync } from '../http/reply.js';
-import { CallerOf, Json, PathName } from '../http/request.js';
+import type { Caller } from '../core/access/caller.js';
+import { accepted, type Reply, sync } from '../core/http/reply.js';
+import { CallerOf, Json, PathName } from '../core/http/request.js';
 import { PowerOperations } from './lifecycle/power-operations.service.js';
 import { InstancesService } from './listing/instances.service.js';
 import { InstanceStateService } from './listing/instance-state.service.js';

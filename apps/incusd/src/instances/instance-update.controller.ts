@@ -4,17 +4,17 @@ import { invalid } from '@incus/base/fault.js';
 import type { InstancePut } from '@incus/api/instances/instance.js';
 import { InstancePutPatchSchema, InstancePutSchema } from '@incus/api/instances/instance.schema.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import type { Caller } from '../access/caller.js';
-import { mergePatch } from '../http/patch.js';
-import { accepted, checkIfMatch, type Reply, sync } from '../http/reply.js';
-import { CallerOf, HttpRequest, Json, PathName } from '../http/request.js';
-import { OperationsService } from '../operations/operations.service.js';
+import type { Caller } from '../core/access/caller.js';
+import { mergePatch } from '../core/http/patch.js';
+import { accepted, checkIfMatch, type Reply, sync } from '../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, PathName } from '../core/http/request.js';
+import { OperationsService } from '../core/operations/operations.service.js';
 import { InstanceUpdateService } from './update/instance-update.service.js';
 import { putOf } from './update/edited-instance.js';
 import { etagOf, InstancesService } from './listing/instances.service.js';
 import { SnapshotRestoreService } from './snapshots/snapshot-restore.service.js';
 import { resourcesOf } from './core/instance-resources.js';
-import { warningThrough } from '../operations/operation-warnings.js';
+import { warningThrough } from '../core/operations/operation-warnings.js';
 
 /** Changes the configuration of an instance, or restores one of its snapshots. */
 @Controller('1.0/instances')

@@ -8,11 +8,11 @@ import {
   isInstanceTypeName,
 } from '@incus/api/instances/instance.js';
 import { InstancePostSchema, InstanceRebuildPostSchema, InstancesPutSchema } from '@incus/api/instances/instance.schema.js';
-import { type Caller, link } from '../access/caller.js';
-import { visibleInstance } from '../access/secret-keys.js';
-import { filtered, listReply } from '../http/list.js';
-import { accepted, type Reply, sync, syncText } from '../http/reply.js';
-import { CallerOf, Json, type ListQuery, ListQueryOf, PathName, QueryOf, refuseProjectOfAll } from '../http/request.js';
+import { type Caller, link } from '../core/access/caller.js';
+import { visibleInstance } from '../core/access/secret-keys.js';
+import { filtered, listReply } from '../core/http/list.js';
+import { accepted, type Reply, sync, syncText } from '../core/http/reply.js';
+import { CallerOf, Json, type ListQuery, ListQueryOf, PathName, QueryOf, refuseProjectOfAll } from '../core/http/request.js';
 import { BulkPower } from './lifecycle/bulk-power.js';
 import { InstancePostService } from './migration/instance-post.service.js';
 import { etagOf, InstancesService } from './listing/instances.service.js';

@@ -1,11 +1,11 @@
 import { Controller, Inject } from '@nestjs/common';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
-import { type AnswerTo, Serves } from '../http/internal-route.js';
-import { sync } from '../http/reply.js';
-import type { RemoteInstance, RequestOf } from '../member/internal-calls.js';
-import { StoreOf } from '../store.port.js';
+import { type ThisMember, ThisMemberOf } from '../core/member/this-member.js';
+import { type AnswerTo, Serves } from '../core/http/internal-route.js';
+import { sync } from '../core/http/reply.js';
+import type { RemoteInstance, RequestOf } from '../core/member/internal-calls.js';
+import { StoreOf } from '../core/store.port.js';
 import { InstanceRuntime } from './core/instance-runtime.js';
 import { HealthMonitor } from './health-checks/health-monitor.js';
 import { InstanceStateService } from './listing/instance-state.service.js';

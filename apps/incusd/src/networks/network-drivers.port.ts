@@ -1,7 +1,7 @@
 import { notImplemented } from '@incus/base/fault.js';
 import type { NetworkDriver } from '@incus/drivers/network/driver.js';
 import { getNetworkType } from '@incus/drivers/network/registry.js';
-import { port } from '../port.js';
+import { port } from '../core/port.js';
 
 /** This member's network drivers by type. */
 export type NetworkDrivers = ReadonlyMap<string, NetworkDriver>;

@@ -11,7 +11,7 @@ import { interfaceState } from '@incus/drivers/network/links/interface-state.js'
 import type { NetworkType } from '@incus/drivers/network/network-type.js';
 import { registerNetworkType } from '@incus/drivers/network/registry.js';
 import { NetworksSlice } from '../../../../test/fixtures/networks-slice.js';
-import { configurationMetadata } from '../metadata/config-metadata.js';
+import { configurationMetadata } from '../daemon/metadata/config-metadata.js';
 import { admin, type KeyRules } from '@incus/api/values/key-rules.js';
 
 // Follows docs/internals/checklists/network-type.md: a driver, a description of the type, and one call of the registry.

@@ -2,11 +2,11 @@ import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/commo
 import type { FastifyRequest } from 'fastify';
 import type { Network, NetworkPost, NetworkPut, NetworksPost } from '@incus/api/networks/network.js';
 import { NetworkPostSchema, NetworkPutPatchSchema, NetworkPutSchema, NetworksPostSchema } from '@incus/api/networks/network.schema.js';
-import { type Caller, link } from '../access/caller.js';
-import { listReply } from '../http/list.js';
-import { mergePatch } from '../http/patch.js';
-import { checkIfMatch, created, type Reply, sync } from '../http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../http/request.js';
+import { type Caller, link } from '../core/access/caller.js';
+import { listReply } from '../core/http/list.js';
+import { mergePatch } from '../core/http/patch.js';
+import { checkIfMatch, created, type Reply, sync } from '../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../core/http/request.js';
 import { NetworkLeases } from './leases/network-leases.service.js';
 import { networkEtag } from './listing/network-render.js';
 import { NetworkListingService } from './listing/network-listing.service.js';

@@ -1,11 +1,11 @@
 import { Module } from '@nestjs/common';
 import type { NetworkDriverContext } from '@incus/drivers/network/network-type.js';
 import { networkTypes } from '@incus/drivers/network/registry.js';
-import { PeerReconcilers } from '../member/peer-reconcilers.js';
-import { Settings } from '../config/settings.js';
-import { Log } from '../log.js';
-import { ServerCertificate } from '../member/certificate.js';
-import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
+import { PeerReconcilers } from '../core/member/peer-reconcilers.js';
+import { Settings } from '../core/config/settings.js';
+import { Log } from '../core/log.js';
+import { ServerCertificate } from '../core/member/certificate.js';
+import { type ThisMember, ThisMemberOf } from '../core/member/this-member.js';
 import { FirewallsReconciler } from './reconcile/firewalls.reconciler.js';
 import { NetworkNeeds } from './reconcile/network-needs.js';
 import { FirewallJudge } from './watches/firewall-judge.js';

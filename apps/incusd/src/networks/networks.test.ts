@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globa
 import type { Network } from '@incus/api/networks/network.js';
 import { SwitchBridge } from '@incus/drivers/ovsdb/switch-bridge.js';
 import { NetworksSlice } from '../../../../test/fixtures/networks-slice.js';
-import type { Caller } from '../access/caller.js';
+import type { Caller } from '../core/access/caller.js';
 import { NetworkAllocationsService } from './leases/network-allocations.service.js';
 import { NetworkListingService } from './listing/network-listing.service.js';
 import { NetworkUsers } from './listing/network-users.js';

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { NetworksSlice } from '../../../../test/fixtures/networks-slice.js';
 import { NO_PEERS } from '../../../../test/fixtures/no-peers.js';
-import { VersionGate } from '../member/version-gate.js';
+import { VersionGate } from '../core/member/version-gate.js';
 
 const usualGate = NO_PEERS.gate;
 

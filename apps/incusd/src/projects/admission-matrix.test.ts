@@ -40,7 +40,7 @@ test('every file that writes an instance, profile, volume, bucket, snapshot or n
     (file) =>
       file.endsWith('.ts') &&
       !file.endsWith('.test.ts') &&
-      !file.startsWith('apply/') &&
+      !file.startsWith('stacks/apply/') &&
       writes.test(readFileSync(join(source, file), 'utf8')),
   );
   expect(writers.sort()).toEqual(WAYS.flatMap((way) => way.writers).sort());

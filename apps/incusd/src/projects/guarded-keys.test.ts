@@ -4,7 +4,7 @@ import { checkConfigHostAccess, checkDeviceHostAccess, checkVolumeHostAccess } f
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
-import { configurationMetadata } from '../metadata/config-metadata.js';
+import { configurationMetadata } from '../daemon/metadata/config-metadata.js';
 import { PROJECT_CONFIG_CHECKS } from './project-config.js';
 
 const LOW_LEVEL = 'restricted.containers.lowlevel';

@@ -5,14 +5,14 @@ import type { Instance } from '@incus/api/instances/instance.js';
 import { listNetworkAcls } from '@incus/db/repositories/networks/network-acls.repository.js';
 import { holdersOfProject, type ProjectUser, projectUsers, projectVolumes } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { daemonIn, DEFAULT_PROJECT, link } from '../access/caller.js';
-import { type Peers, PeersOf } from '../member/peers.js';
+import { daemonIn, DEFAULT_PROJECT, link } from '../core/access/caller.js';
+import { type Peers, PeersOf } from '../core/member/peers.js';
 import { peersNamedBy } from '../networks/rules/peer-subjects.js';
-import { StoreOf } from '../store.port.js';
+import { StoreOf } from '../core/store.port.js';
 import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { ApplySteps } from '@incus/client/apply-steps.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
-import { OwnRequests } from '../http/own-requests.js';
+import { OwnRequests } from '../core/http/own-requests.js';
 
 /** Users first, then what they used. */
 const ORDER = ['instances', 'profiles', 'images', 'networks', 'network-acls', 'network-address-sets', 'network-zones'];

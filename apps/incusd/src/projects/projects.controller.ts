@@ -3,12 +3,12 @@ import type { FastifyRequest } from 'fastify';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { Project, ProjectPost, ProjectPut, ProjectsPost } from '@incus/api/projects/project.js';
 import { ProjectPostSchema, ProjectPutPatchSchema, ProjectPutSchema, ProjectsPostSchema } from '@incus/api/projects/project.schema.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
-import { TrustStore } from '../access/trust.js';
-import { listReply } from '../http/list.js';
-import { mergePatch } from '../http/patch.js';
-import { accepted, checkIfMatch, created, type Reply, sync } from '../http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../http/request.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../core/access/caller.js';
+import { TrustStore } from '../core/access/trust.js';
+import { listReply } from '../core/http/list.js';
+import { mergePatch } from '../core/http/patch.js';
+import { accepted, checkIfMatch, created, type Reply, sync } from '../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../core/http/request.js';
 import { projectEtag, ProjectsService } from './projects.service.js';
 
 const projectLink = (name: string): string => link(DEFAULT_PROJECT, 'projects', name);

@@ -1,5 +1,5 @@
 import { Module } from '@nestjs/common';
-import { OperationsModule } from '../operations/operations.module.js';
+import { OperationsModule } from '../core/operations/operations.module.js';
 import { ProjectEmptying } from './project-emptying.js';
 import { ProjectsController } from './projects.controller.js';
 import { ProjectsService } from './projects.service.js';

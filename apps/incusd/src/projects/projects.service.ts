@@ -23,17 +23,17 @@ import {
 } from '@incus/db/repositories/projects/projects.repository.js';
 import { storagePoolNames } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Tx, View } from '@incus/db/store/store.js';
-import { accessTo } from '../access/access-list.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../access/caller.js';
-import { sees } from '../access/rights.js';
-import { lifecycleEvent } from '../events/event-hub.js';
-import type { Operation } from '../operations/operation.js';
-import { OperationsService } from '../operations/operations.service.js';
-import { StoreOf } from '../store.port.js';
+import { accessTo } from '../core/access/access-list.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../core/access/caller.js';
+import { sees } from '../core/access/rights.js';
+import { lifecycleEvent } from '../core/events/event-hub.js';
+import type { Operation } from '../core/operations/operation.js';
+import { OperationsService } from '../core/operations/operations.service.js';
+import { StoreOf } from '../core/store.port.js';
 import { checkFeatureChange, checkProjectConfig, withInitialFeatures } from './project-config.js';
 import { ProjectEmptying } from './project-emptying.js';
 import { projectState } from './project-state.js';
-import { type Peers, PeersOf } from '../member/peers.js';
+import { type Peers, PeersOf } from '../core/member/peers.js';
 import { validateChanges } from '@incus/api/values/stored-values.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
 

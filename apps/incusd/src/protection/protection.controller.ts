@@ -1,13 +1,13 @@
 import { Controller, Get, Inject, Post } from '@nestjs/common';
 import type { ProtectionPost } from '@incus/api/cluster/protection-setup.js';
 import { ProtectionPostSchema } from '@incus/api/cluster/protection-setup.schema.js';
-import type { Caller } from '../access/caller.js';
-import { type AnswerTo, Serves } from '../http/internal-route.js';
-import { accepted, type Reply, sync } from '../http/reply.js';
-import { CallerOf, Json } from '../http/request.js';
-import type { RequestOf } from '../member/internal-calls.js';
-import { ProtectionService } from './protection.service.js';
-import { StartObstacles } from './start-obstacles.js';
+import type { Caller } from '../core/access/caller.js';
+import { type AnswerTo, Serves } from '../core/http/internal-route.js';
+import { accepted, type Reply, sync } from '../core/http/reply.js';
+import { CallerOf, Json } from '../core/http/request.js';
+import type { RequestOf } from '../core/member/internal-calls.js';
+import { ProtectionService } from './status/protection.service.js';
+import { StartObstacles } from './status/start-obstacles.js';
 import { ProtectionSetup } from './setup/setup.service.js';
 
 @Controller('1.0/x-protection')

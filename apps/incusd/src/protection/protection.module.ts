@@ -1,15 +1,15 @@
 import { Module } from '@nestjs/common';
-import { BackupRepositoriesModule } from '../backup-repositories/backup-repositories.module.js';
-import { DriversModule } from '../drivers/drivers.module.js';
-import { HealingModule } from '../healing/healing.module.js';
+import { BackupRepositoriesModule } from './backups/backup-repositories.module.js';
+import { DriversModule } from '../instances/drivers/drivers.module.js';
+import { HealingModule } from './healing/healing.module.js';
 import { InstancesModule } from '../instances/instances.module.js';
 import { StorageModule } from '../storage/storage.module.js';
-import { ApplyModule } from '../apply/apply.module.js';
 import { NetworksModule } from '../networks/networks.module.js';
-import { FailoverOutlook } from './failover-outlook.js';
+import { StackOperations } from '../projects/sets/stack-operations.js';
+import { FailoverOutlook } from './status/failover-outlook.js';
 import { ProtectionController, StartObstaclesController } from './protection.controller.js';
-import { ProtectionService } from './protection.service.js';
-import { StartObstacles } from './start-obstacles.js';
+import { ProtectionService } from './status/protection.service.js';
+import { StartObstacles } from './status/start-obstacles.js';
 import { AddressPlanner } from './setup/address-planner.js';
 import { CopyPlaces } from './setup/copy-places.js';
 import { CopyPlanner } from './setup/copy-planner.js';
@@ -17,9 +17,19 @@ import { SetupPlanner } from './setup/setup-planner.js';
 import { ProtectionSetup } from './setup/setup.service.js';
 
 @Module({
-  imports: [ApplyModule, BackupRepositoriesModule, DriversModule, HealingModule, InstancesModule, NetworksModule, StorageModule],
+  imports: [BackupRepositoriesModule, DriversModule, HealingModule, InstancesModule, NetworksModule, StorageModule],
   controllers: [ProtectionController, StartObstaclesController],
-  providers: [FailoverOutlook, ProtectionService, StartObstacles, AddressPlanner, CopyPlaces, CopyPlanner, ProtectionSetup, SetupPlanner],
+  providers: [
+    FailoverOutlook,
+    ProtectionService,
+    StartObstacles,
+    AddressPlanner,
+    CopyPlaces,
+    CopyPlanner,
+    ProtectionSetup,
+    SetupPlanner,
+    StackOperations,
+  ],
   exports: [ProtectionService],
 })
 export class ProtectionModule {}

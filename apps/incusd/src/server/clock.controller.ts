@@ -1,7 +1,7 @@
 import { Controller, Post } from '@nestjs/common';
-import { type AnswerTo, Serves } from '../http/internal-route.js';
-import { type Reply, sync } from '../http/reply.js';
-import { type TrustedClock, TrustedClockOf } from '../member/trusted-clock.js';
+import { type AnswerTo, Serves } from '../core/http/internal-route.js';
+import { type Reply, sync } from '../core/http/reply.js';
+import { type TrustedClock, TrustedClockOf } from '../core/member/trusted-clock.js';
 
 /** `/1.0/x-clock`: the time that this member trusts. */
 @Controller()

@@ -4,13 +4,13 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { MANAGE_FIREWALLS } from '@incus/api/server/other-firewalls.js';
-import type { Caller } from '../access/caller.js';
+import type { Caller } from '../core/access/caller.js';
 import { FirewallsReconciler } from '../networks/reconcile/firewalls.reconciler.js';
-import { SyslogListener } from '../events/syslog-listener.js';
+import { SyslogListener } from '../core/events/syslog-listener.js';
 import { BgpSpeaker } from '../networks/bgp/bgp-speaker.js';
 import { DnsServer } from '../networks/dns/dns-server.js';
 import { HttpsListener, type ListenAddresses } from './https-listener.js';
-import { BUCKETS_ADDRESS, S3Listener } from '../buckets/s3/s3-listener.js';
+import { BUCKETS_ADDRESS, S3Listener } from '../storage/buckets/s3/s3-listener.js';
 
 /** The sockets that follow the server's configuration: HTTPS, S3, DNS, BGP and syslog. So do the rules in other firewalls. */
 @Injectable()

@@ -5,8 +5,8 @@ import type { Store } from '@incus/db/store/store.js';
 import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 import { copySmallTree } from '@incus/drivers/host/lanes/copy-tree.js';
 import { readFile, rename, rm } from '@incus/drivers/host/lanes/files.js';
-import type { Paths } from '../config/settings.js';
-import type { Log } from '../log.js';
+import type { Paths } from '../core/config/settings.js';
+import type { Log } from '../core/log.js';
 
 /**
  * Runs `patch.global.sql`, which an operator put beside the database, once: as one change, on all members. What was there

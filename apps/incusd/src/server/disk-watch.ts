@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { openWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { Log } from '../log.js';
-import { type DiskReserve, DiskReserveOf } from '../member/disk-reserve.js';
-import { everyRound } from '../member/rounds.js';
-import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
-import { StoreOf } from '../store.port.js';
-import { WarningsService } from '../warnings/warnings.service.js';
-import { clock } from '../clock.js';
+import { Log } from '../core/log.js';
+import { type DiskReserve, DiskReserveOf } from '../core/member/disk-reserve.js';
+import { everyRound } from '../core/member/rounds.js';
+import { type ThisMember, ThisMemberOf } from '../core/member/this-member.js';
+import { StoreOf } from '../core/store.port.js';
+import { WarningsService } from '../core/warnings/warnings.service.js';
+import { clock } from '../core/clock.js';
 
 const EVERY_MS = 1_000;
 /** More than a full disk has free, so that the pieces of the reserve do not end the warning. */

@@ -1,4 +1,4 @@
-import { port } from '../port.js';
+import { port } from '../core/port.js';
 
 /** Names of the API extensions that work here, in the contract's order. Clients switch features on by them. */
 export type ExtensionList = () => readonly string[];

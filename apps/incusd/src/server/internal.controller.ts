@@ -1,10 +1,10 @@
 import { Controller, Get, Inject, Post, Put } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
-import { type Reply, sync, unavailable } from '../http/reply.js';
-import { Json, QueryOf } from '../http/request.js';
-import type { Lifecycle } from '../lifecycle.js';
-import { LifecycleOf } from '../lifecycle.js';
+import { type Reply, sync, unavailable } from '../core/http/reply.js';
+import { Json, QueryOf } from '../core/http/request.js';
+import type { Lifecycle } from '../core/lifecycle.js';
+import { LifecycleOf } from '../core/lifecycle.js';
 import { SqlQuerySchema, type SqlQuery } from './sql.schema.js';
 import { SqlService } from './sql.service.js';
 

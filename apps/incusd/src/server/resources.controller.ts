@@ -1,5 +1,5 @@
 import { Controller, Get, Inject } from '@nestjs/common';
-import { type Reply, sync } from '../http/reply.js';
+import { type Reply, sync } from '../core/http/reply.js';
 import { ResourcesService } from './resources.service.js';
 
 @Controller('1.0/resources')

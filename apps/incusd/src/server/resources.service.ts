@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import type { Resources } from '@incus/api/host/resources.js';
 import { HostResources } from '@incus/drivers/host/resources.js';
-import { Settings } from '../config/settings.js';
+import { Settings } from '../core/config/settings.js';
 
 /** As the contract: hardware is looked at again after this long. */
 const FRESH_MS = 10_000;

@@ -5,12 +5,12 @@ import type { LocalStore } from '@incus/db/local/local-store.js';
 import { isSecretServerKey } from '@incus/api/server/server-config-keys.js';
 import { serverConfigNow, writeServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../access/caller.js';
-import { may } from '../access/authorizer.js';
-import { SERVER } from '../access/entitlements.js';
-import { visibleConfig } from '../access/secret-keys.js';
-import { lifecycleEvent } from '../events/event-hub.js';
-import { LocalStoreOf, StoreOf } from '../store.port.js';
+import type { Caller } from '../core/access/caller.js';
+import { may } from '../core/access/authorizer.js';
+import { SERVER } from '../core/access/entitlements.js';
+import { visibleConfig } from '../core/access/secret-keys.js';
+import { lifecycleEvent } from '../core/events/event-hub.js';
+import { LocalStoreOf, StoreOf } from '../core/store.port.js';
 
 /** The server's configuration as it is stored. `ServerConfigUpdate` checks and applies changes. */
 @Injectable()

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Server, ServerUntrusted } from '@incus/api/server/server.js';
-import { type Caller, isTrusted } from '../access/caller.js';
-import { oidcSettings } from '../access/oidc-settings.js';
+import { type Caller, isTrusted } from '../core/access/caller.js';
+import { oidcSettings } from '../core/access/oidc-settings.js';
 import { type ExtensionList, ExtensionListOf } from './extensions.js';
 import { ServerConfigService } from './server-config.service.js';
 import { EnvironmentService } from './environment.service.js';

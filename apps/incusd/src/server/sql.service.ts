@@ -3,7 +3,7 @@ import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import { dumpSql, runSql, type SqlResult } from '@incus/db/store/admin-sql.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import type { Store } from '@incus/db/store/store.js';
-import { LocalStoreOf, StoreOf } from '../store.port.js';
+import { LocalStoreOf, StoreOf } from '../core/store.port.js';
 
 /** `incus admin sql`: the operators' way into both databases. */
 @Injectable()

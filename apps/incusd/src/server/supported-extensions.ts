@@ -1,5 +1,5 @@
 import { API_EXTENSIONS } from '@incus/api/server/extensions.js';
-import type { VersionGate } from '../member/version-gate.js';
+import type { VersionGate } from '../core/member/version-gate.js';
 import { LATER, SUPPORTED } from './incus-extensions.js';
 import { OWN } from './own-extensions.js';
 

@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { ROLLBACK_ADVICE } from '../apply/apply-workflow.js';
-import type { HeldSet } from '../apply/run/held-set.js';
-import { type SetWorkflowKind, SetWorkflows } from '../apply/run/set-workflows.js';
-import type { Run } from '../apply/run/stack-operations.js';
-import { isRecent } from '../apply/updates/checkpoint-objects.js';
-import { type RescueState, StackRollback } from '../apply/updates/stack-rollback.js';
-import { StackUpdates } from '../apply/updates/stack-updates.js';
-import { clock } from '../clock.js';
+import { ROLLBACK_ADVICE } from './apply/apply-workflow.js';
+import type { HeldSet } from '../projects/sets/held-set.js';
+import { type SetWorkflowKind, SetWorkflows } from './apply/run/set-workflows.js';
+import type { Run } from '../projects/sets/stack-operations.js';
+import { isRecent } from './apply/updates/checkpoint-objects.js';
+import { type RescueState, StackRollback } from './apply/updates/stack-rollback.js';
+import { StackUpdates } from './apply/updates/stack-updates.js';
+import { clock } from '../core/clock.js';
 import { requireSameStack, rollbackPointOf, type StackRef } from './stack-ref.js';
 
 interface RollbackState extends RescueState {

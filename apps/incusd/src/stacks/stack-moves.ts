@@ -8,23 +8,23 @@ import { planReplication, volumeObstacle } from '@incus/db/repositories/replicat
 import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { EvacuationStep } from '@incus/scheduler/evacuation.js';
-import { isUnlimited } from '../access/authorizer.js';
-import { PlanRunner } from '../evacuation/plan-runner.js';
+import { isUnlimited } from '../core/access/authorizer.js';
+import { PlanRunner } from '../cluster/evacuation/plan-runner.js';
 import { hostShutdownMs } from '../instances/lifecycle/power-actions.js';
-import { checkTarget } from '../member/member-targets.js';
-import { type ThisMember, ThisMemberOf } from '../member/this-member.js';
-import { StoreOf } from '../store.port.js';
-import type { Run } from '../apply/run/stack-operations.js';
-import { presentIdentity } from '../access/commit-rights.js';
-import { demandRequest } from '../apply/core/request-rights.js';
-import type { HeldSet } from '../apply/run/held-set.js';
-import { link } from '../access/caller.js';
-import { clock } from '../clock.js';
-import { type SetWorkflowKind, SetWorkflows } from '../apply/run/set-workflows.js';
-import { isRecent, servicesIn } from '../apply/updates/checkpoint-objects.js';
-import { StackUpdates } from '../apply/updates/stack-updates.js';
+import { checkTarget } from '../core/member/member-targets.js';
+import { type ThisMember, ThisMemberOf } from '../core/member/this-member.js';
+import { StoreOf } from '../core/store.port.js';
+import type { Run } from '../projects/sets/stack-operations.js';
+import { presentIdentity } from '../core/access/commit-rights.js';
+import { demandRequest } from '../projects/sets/request-rights.js';
+import type { HeldSet } from '../projects/sets/held-set.js';
+import { link } from '../core/access/caller.js';
+import { clock } from '../core/clock.js';
+import { type SetWorkflowKind, SetWorkflows } from './apply/run/set-workflows.js';
+import { isRecent, servicesIn } from './apply/updates/checkpoint-objects.js';
+import { StackUpdates } from './apply/updates/stack-updates.js';
 import { portObstacles } from '../instances/placement/taken-ports.js';
-import { type Peers, PeersOf } from '../member/peers.js';
+import { type Peers, PeersOf } from '../core/member/peers.js';
 import { requireSameStack, type StackRef } from './stack-ref.js';
 
 interface MoveState {

@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { ApplyStep } from '@incus/api/server/apply.js';
 import type { Store } from '@incus/db/store/store.js';
-import { startSteps, stopStep } from '../apply/kinds/instance-steps.js';
-import { SetWorkflows } from '../apply/run/set-workflows.js';
-import type { Run } from '../apply/run/stack-operations.js';
-import { servicesIn } from '../apply/updates/checkpoint-objects.js';
-import type { Service } from '../apply/updates/stack-services.js';
-import { StackUpdates } from '../apply/updates/stack-updates.js';
-import { StoreOf } from '../store.port.js';
+import { startSteps, stopStep } from './apply/kinds/instance-steps.js';
+import { SetWorkflows } from './apply/run/set-workflows.js';
+import type { Run } from '../projects/sets/stack-operations.js';
+import { servicesIn } from './apply/updates/checkpoint-objects.js';
+import type { Service } from '../projects/sets/stack-services.js';
+import { StackUpdates } from './apply/updates/stack-updates.js';
+import { StoreOf } from '../core/store.port.js';
 import { requireSameStack, type StackRef } from './stack-ref.js';
 
 /** Starts and stops the services of a stack, in the order of their dependencies. */

@@ -9,12 +9,12 @@ import {
 import type { View } from '@incus/db/store/store.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { hasStackFiles } from '@incus/db/repositories/projects/stack-revisions.repository.js';
-import type { HeldSet } from '../apply/run/held-set.js';
-import type { Caller } from '../access/caller.js';
-import { mayHandleFiles } from '../apply/core/file-rights.js';
-import { markPrefix } from '../apply/core/object-names.js';
-import { mayRequest } from '../apply/core/request-rights.js';
-import { objectsOfSets, type SetObject } from '../apply/core/set-objects.js';
+import type { HeldSet } from '../projects/sets/held-set.js';
+import type { Caller } from '../core/access/caller.js';
+import { mayHandleFiles } from '../projects/sets/file-rights.js';
+import { markPrefix } from '../projects/sets/object-names.js';
+import { mayRequest } from '../projects/sets/request-rights.js';
+import { objectsOfSets, type SetObject } from '../projects/sets/set-objects.js';
 
 /** Identifies a stack by ID, because its name can be reused while an action waits. */
 export interface StackRef {

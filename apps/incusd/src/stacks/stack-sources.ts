@@ -6,9 +6,9 @@ import { quote } from '@incus/api/values/go-text.js';
 import { findAppliedSet } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import { findStackSource } from '@incus/db/repositories/projects/stack-revisions.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../access/caller.js';
-import { StoreOf } from '../store.port.js';
-import { FILE_RIGHTS, mayHandleFiles } from '../apply/core/file-rights.js';
+import type { Caller } from '../core/access/caller.js';
+import { StoreOf } from '../core/store.port.js';
+import { FILE_RIGHTS, mayHandleFiles } from '../projects/sets/file-rights.js';
 import { objectsOfStack } from './stack-ref.js';
 
 /** Hands out the stored files of stacks. They have secrets, so only those who could apply them get them. */

@@ -1,6 +1,6 @@
 import { Module } from '@nestjs/common';
-import { ApplyModule } from '../apply/apply.module.js';
-import { EvacuationModule } from '../evacuation/evacuation.module.js';
+import { ApplyModule } from './apply/apply.module.js';
+import { EvacuationModule } from '../cluster/evacuation/evacuation.module.js';
 import { StackActions } from './stack-actions.js';
 import { StackMoves } from './stack-moves.js';
 import { StacksController } from './stacks.controller.js';

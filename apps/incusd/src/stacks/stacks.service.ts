@@ -15,17 +15,17 @@ import { findWorkflowOf } from '@incus/db/repositories/workflows/workflows.repos
 import { isLegacyLock } from '@incus/db/repositories/workflows/legacy-locks.js';
 import { listSetsWithFiles, listStackRevisions } from '@incus/db/repositories/projects/stack-revisions.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
-import type { Caller } from '../access/caller.js';
-import { OwnRequests } from '../http/own-requests.js';
+import type { Caller } from '../core/access/caller.js';
+import { OwnRequests } from '../core/http/own-requests.js';
 import { devicesOfType } from '../instances/core/device-selectors.js';
-import { StoreOf } from '../store.port.js';
-import { collectionUrl, markPrefix, objectUrl } from '../apply/core/object-names.js';
-import { mayRequest } from '../apply/core/request-rights.js';
-import { objectsOfSets, type SetObject } from '../apply/core/set-objects.js';
-import { type Service, servicesOf } from '../apply/updates/stack-services.js';
-import { isPlainService, serviceNameOf } from '../apply/core/stack-layout.js';
-import { ObjectHolds } from '../workflows/object-holds.js';
-import { mayHandleFiles } from '../apply/core/file-rights.js';
+import { StoreOf } from '../core/store.port.js';
+import { collectionUrl, markPrefix, objectUrl } from '../projects/sets/object-names.js';
+import { mayRequest } from '../projects/sets/request-rights.js';
+import { objectsOfSets, type SetObject } from '../projects/sets/set-objects.js';
+import { type Service, servicesOf } from '../projects/sets/stack-services.js';
+import { isPlainService, serviceNameOf } from '../projects/sets/stack-layout.js';
+import { ObjectHolds } from '../core/workflows/object-holds.js';
+import { mayHandleFiles } from '../projects/sets/file-rights.js';
 import { rollbackPointOf, stackIdOf } from './stack-ref.js';
 
 type States = (service: Service) => Promise<InstanceState | undefined>;

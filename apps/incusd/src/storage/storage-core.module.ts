@@ -1,5 +1,5 @@
 import { Global, Module } from '@nestjs/common';
-import { OperationsModule } from '../operations/operations.module.js';
+import { OperationsModule } from '../core/operations/operations.module.js';
 import { ExportFiles } from './exports/export-files.js';
 import { ExportRecovery } from './exports/export-recovery.js';
 import { ExportSweeper } from './exports/export-sweeper.js';

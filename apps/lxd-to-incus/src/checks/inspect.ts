@@ -15,7 +15,7 @@ import { listStorageVolumes } from '@incus/db/repositories/storage/storage-volum
 import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { isMountPoint } from '@incus/drivers/storage/block/mounted-places.js';
-import type { Paths } from '@incus/incusd-app/config/settings.js';
+import type { Paths } from '@incus/incusd-app/core/config/settings.js';
 import { networkDriver } from '@incus/incusd-app/networks/network-drivers.port.js';
 import { checkZoneConfig } from '@incus/incusd-app/networks/zones/zone-checks.js';
 import { checkProjectConfig } from '@incus/incusd-app/projects/project-config.js';

@@ -5,8 +5,8 @@ import { conflict } from '@incus/base/fault.js';
 import type { BucketName } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { minioObstacle } from '@incus/db/takeover/conversion/buckets.js';
 import { change, type Finding } from '@incus/db/takeover/finding.js';
-import { bucketRef } from '@incus/incusd-app/buckets/core/bucket-names.js';
-import { DATA, MINIO } from '@incus/incusd-app/buckets/objects/object-names.js';
+import { bucketRef } from '@incus/incusd-app/storage/buckets/core/bucket-names.js';
+import { DATA, MINIO } from '@incus/incusd-app/storage/buckets/objects/object-names.js';
 import type { UsablePool } from '@incus/incusd-app/storage/core/usable-pool.js';
 
 /** Mounts nothing, because the pool is still the source's. */

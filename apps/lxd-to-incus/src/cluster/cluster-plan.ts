@@ -11,7 +11,7 @@ import { OfflineMember } from '@incus/db/local/offline-member.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { sourceCertificates } from '@incus/db/takeover/source-certificates.js';
 import { logAddressFor } from '@incus/incusd-app/cluster/log/member-log.js';
-import type { Paths } from '@incus/incusd-app/config/settings.js';
+import type { Paths } from '@incus/incusd-app/core/config/settings.js';
 import { type PlannedMember, sourceMembers } from '@incus/db/takeover/members.js';
 
 /** Gives all members the same database and the same log, so that they start as one cluster. */

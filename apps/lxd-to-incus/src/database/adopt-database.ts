@@ -6,9 +6,9 @@ import { invariant } from '@incus/base/invariant.js';
 import { readExported } from '@incus/db/export/restored-file.js';
 import { LocalStore } from '@incus/db/local/local-store.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
-import { continueFrom } from '@incus/incusd-app/cluster-log/restore-database.js';
-import type { Paths } from '@incus/incusd-app/config/settings.js';
-import { loadOrCreateCertificate } from '@incus/incusd-app/member/certificate.js';
+import { continueFrom } from '@incus/incusd-app/daemon/cluster-log/restore-database.js';
+import type { Paths } from '@incus/incusd-app/core/config/settings.js';
+import { loadOrCreateCertificate } from '@incus/incusd-app/core/member/certificate.js';
 
 /** Installs the converted database for the next start of our daemon. */
 export async function adoptDatabase(paths: Paths, file: string, local: SourceDatabase, hostName: string): Promise<void> {

@@ -3,7 +3,7 @@ import { convertDatabase } from '@incus/db/takeover/conversion/convert-database.
 import type { Finding } from '@incus/db/takeover/finding.js';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import type { SourceFacts } from '@incus/db/takeover/source-facts.js';
-import { authorizationScriptletError } from '@incus/incusd-app/access/scriptlet/authorization-scriptlet.js';
+import { authorizationScriptletError } from '@incus/incusd-app/core/access/scriptlet/authorization-scriptlet.js';
 
 /** {@link convertDatabase} with the daemon's check of scriptlets. */
 export const convert = (

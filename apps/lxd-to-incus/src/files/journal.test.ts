@@ -13,7 +13,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { refuseForeignState } from '@incus/incusd-app/config/foreign-state.js';
+import { refuseForeignState } from '@incus/incusd-app/core/config/foreign-state.js';
 import { TakeoverJournal } from './journal.js';
 import { moveFiles, putUpSign, setAside } from './move-files.js';
 

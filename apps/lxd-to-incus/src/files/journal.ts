@@ -20,7 +20,12 @@ import type { Place } from '@incus/db/takeover/content.js';
 import type { DaemonPlace } from '../host/daemon-place.js';
 import type { RunningInstance } from '@incus/db/takeover/running-instances.js';
 import type { ShiftedTree } from '../host/shifted-owners.js';
-import { TAKEOVER_DIRECTORY, takeoverDirectory, takeoverJournalPath, type TakeoverStage } from '@incus/incusd-app/config/foreign-state.js';
+import {
+  TAKEOVER_DIRECTORY,
+  takeoverDirectory,
+  takeoverJournalPath,
+  type TakeoverStage,
+} from '@incus/incusd-app/core/config/foreign-state.js';
 
 /** A change to files. Undoing it is safe if it never happened, and safe to repeat. */
 export type FileStep =

@@ -1,8 +1,8 @@
 import { existsSync, lstatSync, readdirSync, readlinkSync, realpathSync, symlinkSync } from 'node:fs';
 import { join, normalize } from 'node:path';
 import type { SourceDatabase } from '@incus/db/takeover/source-database.js';
-import { instanceKey } from '@incus/incusd-app/access/qualified-names.js';
-import { takeoverDirectory } from '@incus/incusd-app/config/foreign-state.js';
+import { instanceKey } from '@incus/incusd-app/core/access/qualified-names.js';
+import { takeoverDirectory } from '@incus/incusd-app/core/config/foreign-state.js';
 import { namesIn, POOL_DIRECTORIES, type TakeoverJournal } from './journal.js';
 import { TAKEN_OVER_PATCH } from '@incus/db/takeover/source-statements.js';
 import { instanceVolumes } from '@incus/db/takeover/source-volumes.js';

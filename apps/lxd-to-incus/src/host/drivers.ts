@@ -1,11 +1,11 @@
 import type { Store, View } from '@incus/db/store/store.js';
-import type { Settings } from '@incus/incusd-app/config/settings.js';
-import type { DriverFactsService } from '@incus/incusd-app/drivers/driver-facts.service.js';
+import type { Settings } from '@incus/incusd-app/core/config/settings.js';
+import type { DriverFactsService } from '@incus/incusd-app/instances/drivers/driver-facts.service.js';
 import { ConfigChecks } from '@incus/incusd-app/instances/admission/config-checks.js';
-import type { Log } from '@incus/incusd-app/log.js';
-import type { ServerCertificate } from '@incus/incusd-app/member/certificate.js';
-import type { Peers } from '@incus/incusd-app/member/peers.js';
-import type { ThisMember } from '@incus/incusd-app/member/this-member.js';
+import type { Log } from '@incus/incusd-app/core/log.js';
+import type { ServerCertificate } from '@incus/incusd-app/core/member/certificate.js';
+import type { Peers } from '@incus/incusd-app/core/member/peers.js';
+import type { ThisMember } from '@incus/incusd-app/core/member/this-member.js';
 import type { NetworkDrivers } from '@incus/incusd-app/networks/network-drivers.port.js';
 import { networkDriversProvider } from '@incus/incusd-app/networks/networks.module.js';
 import type { StoredPorts } from '@incus/incusd-app/networks/mesh/stored-ports.js';

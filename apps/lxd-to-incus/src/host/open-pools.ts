@@ -9,12 +9,12 @@ import type { PoolSharing, PoolSpec, VolumeRef, VolumeSpec } from '@incus/driver
 import { groupOf, ownerOf, tagsOf } from '@incus/drivers/storage/lvm/logical-volumes.js';
 import { CONTENT_FOLDERS } from '@incus/drivers/storage/layout/volume-layout.js';
 import { property, rootOf } from '@incus/drivers/storage/zfs/datasets.js';
-import type { Paths } from '@incus/incusd-app/config/settings.js';
+import type { Paths } from '@incus/incusd-app/core/config/settings.js';
 import type { StorageDrivers } from '@incus/incusd-app/storage/pools/storage-drivers.js';
 import { refOf } from '@incus/incusd-app/storage/core/volume-names.js';
 import type { UsablePool } from '@incus/incusd-app/storage/core/usable-pool.js';
 import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
-import { bucketRef } from '@incus/incusd-app/buckets/core/bucket-names.js';
+import { bucketRef } from '@incus/incusd-app/storage/buckets/core/bucket-names.js';
 import { addPlaceholder } from './lxd-placeholder.js';
 
 /** The pools of this server while no daemon runs. */

@@ -4,7 +4,7 @@ import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { SourceDatabase } from '@incus/db/takeover/source-database.js';
 import { clientOf, type DaemonPlace, runningDaemon, STOCK_UNITS } from './daemon-place.js';
-import { hasForeignDatabase } from '@incus/incusd-app/config/foreign-state.js';
+import { hasForeignDatabase } from '@incus/incusd-app/core/config/foreign-state.js';
 import { refuseOrphans } from './orphans.js';
 import type { SourceFacts } from '@incus/db/takeover/source-facts.js';
 

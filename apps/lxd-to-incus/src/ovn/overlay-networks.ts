@@ -13,7 +13,7 @@ import { type OvsdbConnection, type OvsdbRemote, withOvsdb } from '@incus/driver
 import { type OvsdbRow, setMembers } from '@incus/drivers/ovsdb/ovsdb-values.js';
 import { northboundOf } from '@incus/incusd-app/networks/ovn/ovn-settings.js';
 import { localConfig } from '../database/adopt-database.js';
-import { takeoverDirectory } from '@incus/incusd-app/config/foreign-state.js';
+import { takeoverDirectory } from '@incus/incusd-app/core/config/foreign-state.js';
 import { deletionsOf, insertionsOf, type KeptRow, type OverlayObjects, rowsOf } from './northbound-copy.js';
 import { forgetReturns, recordReturn, type TakenMember } from './returned-members.js';
 import type { SourceServer } from '../host/source-server.js';

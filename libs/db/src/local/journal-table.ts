@@ -3,7 +3,7 @@ import { promisify } from 'node:util';
 import { sharedRead } from '@incus/base/shared-read.js';
 import type { Connection } from '../sqlite/connection.js';
 
-/** A row of `volume_intents`. All columns but `value` are its key. `changes/record-rows.ts` in the daemon gives them their meaning. */
+/** A row of `volume_intents`. All columns but `value` are its key. `core/changes/record-rows.ts` in the daemon gives them their meaning. */
 export interface JournalRow {
   readonly pool: string;
   readonly project: string;

@@ -7,11 +7,11 @@ import {
   ClusterGroupPutSchema,
   ClusterGroupsPostSchema,
 } from '@incus/api/cluster/cluster.schema.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { listReply } from '../../http/list.js';
-import { mergePatch } from '../../http/patch.js';
-import { checkIfMatch, created, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { listReply } from '../../core/http/list.js';
+import { mergePatch } from '../../core/http/patch.js';
+import { checkIfMatch, created, type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../core/http/request.js';
 import { GroupsService } from './groups.service.js';
 import { MemberStateService } from '../members/member-state.service.js';
 

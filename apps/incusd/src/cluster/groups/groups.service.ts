@@ -18,12 +18,12 @@ import {
 } from '@incus/db/repositories/cluster/cluster-groups.repository.js';
 import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { sees } from '../../access/rights.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { sees } from '../../core/access/rights.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
 import { ClusterCpus } from '../../instances/placement/cluster-cpus.service.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { StoreOf } from '../../store.port.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { StoreOf } from '../../core/store.port.js';
 import { MembersService } from '../members/members.service.js';
 
 /** Holds every member that is in no other group. */

@@ -7,7 +7,7 @@ import { listNodes, type NodeRecord } from '@incus/db/repositories/cluster/nodes
 import type { View } from '@incus/db/store/store.js';
 import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
 import { isExclusivePool } from '@incus/drivers/storage/registry.js';
-import type { Application } from '../../member/joining-messages.js';
+import type { Application } from '../../core/member/joining-messages.js';
 import { DAEMON_VOLUME_KEYS } from '../../storage/custom-volumes/daemon-storage-volumes.js';
 import { contentProblems, witnessProblems } from './content-problems.js';
 

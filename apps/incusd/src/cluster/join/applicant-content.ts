@@ -7,7 +7,7 @@ import { effectiveProject, getProject } from '@incus/db/repositories/projects/pr
 import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
-import type { ApplicantContent } from '../../member/joining-messages.js';
+import type { ApplicantContent } from '../../core/member/joining-messages.js';
 import { applicantPorts } from '../../networks/mesh/joining-ports.js';
 import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 

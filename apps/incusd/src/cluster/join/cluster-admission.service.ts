@@ -7,21 +7,21 @@ import { listFormerNodes } from '@incus/db/repositories/cluster/former-nodes.rep
 import { findNodeOfMember, insertJoiningNode, listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { clock } from '../../clock.js';
-import { fingerprintOfPem, ServerCertificate } from '../../member/certificate.js';
-import { LocalStoreOf, StoreOf } from '../../store.port.js';
+import { clock } from '../../core/clock.js';
+import { fingerprintOfPem, ServerCertificate } from '../../core/member/certificate.js';
+import { LocalStoreOf, StoreOf } from '../../core/store.port.js';
 import { peersOf } from '../log/address-book.js';
 import { daemonVolumeProblems, isSuperseded, problemsOf } from './applicant-checks.js';
-import type { Admission, Application, Examination } from '../../member/joining-messages.js';
-import { checkJoinToken, requireJoinToken } from '../../certificates/join-token-check.js';
+import type { Admission, Application, Examination } from '../../core/member/joining-messages.js';
+import { checkJoinToken, requireJoinToken } from '../../identity/certificates/join-token-check.js';
 import { changeLog } from '../log/log-changes.js';
 import { LogSwitch } from '../log/log-switch.js';
 import { memberKeysOf } from '../members/member-keys.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { cancelJoin, MEMBERSHIP_MS } from './failed-joins.js';
 import { whyUnreachable } from './reachability.js';
 import { farewellTo } from '../log/farewell.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 
 /** The cluster's side of a join. Any member can run it. */
 @Injectable()

@@ -3,13 +3,13 @@ import { Undo } from '@incus/base/undo.js';
 import type { EtcdAccess } from '@incus/cluster/etcd/etcd-folder.js';
 import { becomeFirstNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
-import { MemberIdentity, ServerCertificate } from '../../member/certificate.js';
+import type { Caller } from '../../core/access/caller.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
+import { MemberIdentity, ServerCertificate } from '../../core/member/certificate.js';
 import { MembershipSwitch } from '../members/membership-switch.js';
 import { ownVersion } from '../members/own-version.js';
-import { StoreOf } from '../../store.port.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 
 /** Makes a standalone server the first member of a cluster. The database stays as it is. */
 @Injectable()

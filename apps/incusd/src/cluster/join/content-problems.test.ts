@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import type { ApplicantContent, ApplicantInstance } from '../../member/joining-messages.js';
+import type { ApplicantContent, ApplicantInstance } from '../../core/member/joining-messages.js';
 import { contentOf } from './applicant-content.js';
 import { contentProblems } from './content-problems.js';
 

@@ -8,7 +8,7 @@ import { effectiveProject, findProject } from '@incus/db/repositories/projects/p
 import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool, STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
-import type { ApplicantContent, ApplicantInstance } from '../../member/joining-messages.js';
+import type { ApplicantContent, ApplicantInstance } from '../../core/member/joining-messages.js';
 import { portProblems } from '../../networks/mesh/joining-ports.js';
 import { addressesOf, featuresOf } from './applicant-content.js';
 

@@ -1,8 +1,8 @@
 import { expect, test } from '@jest/globals';
 import { ClusterPutSchema } from '@incus/api/cluster/cluster.schema.js';
-import type { Peers } from '../../member/peers.js';
-import type { ThisMember } from '../../member/this-member.js';
-import { VersionGate } from '../../member/version-gate.js';
+import type { Peers } from '../../core/member/peers.js';
+import type { ThisMember } from '../../core/member/this-member.js';
+import { VersionGate } from '../../core/member/version-gate.js';
 import type { LogSwitch } from '../log/log-switch.js';
 import { EngineChoice } from './engine-choice.js';
 

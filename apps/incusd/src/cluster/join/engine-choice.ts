@@ -2,9 +2,9 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { Cluster, ClusterPut } from '@incus/api/cluster/cluster.js';
 import { invalid } from '@incus/base/fault.js';
 import type { EtcdAccess } from '@incus/cluster/etcd/etcd-folder.js';
-import { clock } from '../../clock.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { clock } from '../../core/clock.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { etcdAccessFor } from '../log/etcd-request.js';
 import { LogSwitch } from '../log/log-switch.js';
 

@@ -1,12 +1,12 @@
 import { Injectable } from '@nestjs/common';
 import { deleteNode, findNodeOfMember, type NodeRecord, nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { Log } from '../../log.js';
-import { Loop } from '../../loop.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { rounds } from '../../member/rounds.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { Log } from '../../core/log.js';
+import { Loop } from '../../core/loop.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { rounds } from '../../core/member/rounds.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { changeLog } from '../log/log-changes.js';
 
 /** Deadline for one membership change, including those queued before it. */

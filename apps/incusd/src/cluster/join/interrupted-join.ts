@@ -2,9 +2,9 @@ import { join } from 'node:path';
 import type { JoinRecord } from '@incus/db/local/join-record.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { rm } from '@incus/drivers/host/lanes/files.js';
-import type { Paths } from '../../config/settings.js';
-import type { Log } from '../../log.js';
-import type { ServerCertificate } from '../../member/certificate.js';
+import type { Paths } from '../../core/config/settings.js';
+import type { Log } from '../../core/log.js';
+import type { ServerCertificate } from '../../core/member/certificate.js';
 import { Introducers } from './introducers.js';
 
 /**

@@ -1,9 +1,9 @@
 import { Fault } from '@incus/base/fault.js';
-import type { Log } from '../../log.js';
-import type { ServerCertificate } from '../../member/certificate.js';
-import type { CallName, ReplyOf, RequestOf } from '../../member/internal-calls.js';
-import { MemberClient } from '../../member/member-client.js';
-import { retrying } from '../../retries.js';
+import type { Log } from '../../core/log.js';
+import type { ServerCertificate } from '../../core/member/certificate.js';
+import type { CallName, ReplyOf, RequestOf } from '../../core/member/internal-calls.js';
+import { MemberClient } from '../../core/member/member-client.js';
+import { retrying } from '../../core/retries.js';
 
 /** Allows for a change of the log's membership. */
 const WITHDRAW_MS = 20_000;

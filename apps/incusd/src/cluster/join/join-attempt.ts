@@ -1,8 +1,8 @@
 import type { ClusterPut } from '@incus/api/cluster/cluster.js';
-import type { Caller } from '../../access/caller.js';
-import type { Operation } from '../../operations/operation.js';
-import { OperationsService } from '../../operations/operations.service.js';
-import type { Application } from '../../member/joining-messages.js';
+import type { Caller } from '../../core/access/caller.js';
+import type { Operation } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
+import type { Application } from '../../core/member/joining-messages.js';
 import { Introducers } from './introducers.js';
 import type { OwnParts } from './own-parts.js';
 

@@ -6,11 +6,11 @@ import { deleteJoinTokensOf } from '@incus/db/repositories/cluster/join-tokens.r
 import { completeJoin } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { MemberContent } from '@incus/db/transfer/member-content.js';
-import { Settings } from '../../config/settings.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
-import { Log } from '../../log.js';
-import { LocalStoreOf, StoreOf } from '../../store.port.js';
-import type { Admission, Application } from '../../member/joining-messages.js';
+import { Settings } from '../../core/config/settings.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
+import { Log } from '../../core/log.js';
+import { LocalStoreOf, StoreOf } from '../../core/store.port.js';
+import type { Admission, Application } from '../../core/member/joining-messages.js';
 import { applyFormerSettings, dropFormerSettings } from '../members/former-settings.js';
 import { MembershipSwitch } from '../members/membership-switch.js';
 import { Introducers } from './introducers.js';

@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Store } from '@incus/db/store/store.js';
-import { until } from '../../deadline.js';
-import { Log } from '../../log.js';
+import { until } from '../../core/deadline.js';
+import { Log } from '../../core/log.js';
 import { ServerConfigService } from '../../server/server-config.service.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { lacksVoters } from '../log/voter-choice.js';
 
 /** The leader needs about a second for two promotions. It cannot promote a member that is offline. */

@@ -8,7 +8,7 @@ import { type MemberContent, putOwnContent } from '@incus/db/transfer/member-con
 import { InstanceRecovery } from '../../instances/startup/instance-recovery.js';
 import { NetworksReconciler } from '../../networks/reconcile/networks.reconciler.js';
 import { PoolsReconciler } from '../../storage/pools/pools.reconciler.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import type { OwnParts } from './own-parts.js';
 
 /**

@@ -3,7 +3,7 @@ import type { GivenUp, LocalStore } from '@incus/db/local/local-store.js';
 import { type FormerNode, listFormerNodes } from '@incus/db/repositories/cluster/former-nodes.repository.js';
 import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Log } from '../../log.js';
+import type { Log } from '../../core/log.js';
 import { farewellTo, formerNodeOf } from './farewell.js';
 
 const TABLES: ReadonlySet<string> = new Set(['nodes_identities', 'nodes_former']);

@@ -2,8 +2,8 @@ import type { LocalStore, RaftMove } from '@incus/db/local/local-store.js';
 import { rememberFormerNode } from '@incus/db/repositories/cluster/former-nodes.repository.js';
 import { findNodeOfMember, forgetIdentities, moveNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
-import type { Log } from '../../log.js';
-import { Loop } from '../../loop.js';
+import type { Log } from '../../core/log.js';
+import { Loop } from '../../core/loop.js';
 import { formerNodeOf } from './farewell.js';
 
 const PAUSE_MS = 1_000;

@@ -3,8 +3,8 @@ import type { LogFormerPeer, LogStatus } from '@incus/cluster/ports/replicated-l
 import type { GivenUp } from '@incus/db/local/local-store.js';
 import type { FormerNode } from '@incus/db/repositories/cluster/former-nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Log } from '../../log.js';
-import { everyRound } from '../../member/rounds.js';
+import type { Log } from '../../core/log.js';
+import { everyRound } from '../../core/member/rounds.js';
 
 const EVERY_MS = 500;
 

@@ -1,6 +1,6 @@
 import type { LogMemberStatus, LogStatus, ReplicatedLog } from '@incus/cluster/ports/replicated-log.js';
-import { clock } from '../../clock.js';
-import { until } from '../../deadline.js';
+import { clock } from '../../core/clock.js';
+import { until } from '../../core/deadline.js';
 import { changeLog } from './log-changes.js';
 import { heirsOf, type MemberFacts } from './voter-choice.js';
 

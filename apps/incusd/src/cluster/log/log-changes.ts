@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
 import type { LogMembershipChange, ReplicatedLog } from '@incus/cluster/ports/replicated-log.js';
-import { retrying } from '../../retries.js';
+import { retrying } from '../../core/retries.js';
 import { heirsOf, type MemberFacts } from './voter-choice.js';
 
 const PAUSE_MS = 50;

@@ -10,12 +10,12 @@ import type { LocalStore, LogPlace } from '@incus/db/local/local-store.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type MemberContent, readServerContent } from '@incus/db/transfer/member-content.js';
 import { rm, stat } from '@incus/drivers/host/lanes/files.js';
-import { Settings } from '../../config/settings.js';
-import { LocalStoreOf, StoreOf } from '../../store.port.js';
-import type { Admission } from '../../member/joining-messages.js';
+import { Settings } from '../../core/config/settings.js';
+import { LocalStoreOf, StoreOf } from '../../core/store.port.js';
+import type { Admission } from '../../core/member/joining-messages.js';
 import { isOnEtcd, newEtcdFolder } from './etcd-engine.js';
 import { logAddressFor, type MemberLogs, MemberLogsOf, beginLog } from './member-log.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 
 /** Changes the log under the running store, when this server creates, joins or leaves a cluster. */
 @Injectable()

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { Connection } from '@incus/db/sqlite/connection.js';
-import { loadOrCreateCertificate } from '../../member/certificate.js';
+import { loadOrCreateCertificate } from '../../core/member/certificate.js';
 import { MemberLogs } from './member-log.js';
 
 const place = { folder: 'raft', listen: '' };

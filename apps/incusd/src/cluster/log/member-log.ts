@@ -9,8 +9,8 @@ import type { RaftIdentity } from '@incus/cluster/runtime/options.js';
 import { freshId, RaftLog } from '@incus/cluster/runtime/raft-log.js';
 import { isReplicaInUse } from '@incus/db/export/replica-file.js';
 import type { LogPlace } from '@incus/db/local/local-store.js';
-import { port } from '../../port.js';
-import type { ServerCertificate } from '../../member/certificate.js';
+import { port } from '../../core/port.js';
+import type { ServerCertificate } from '../../core/member/certificate.js';
 import { deleteEtcdLog, isOnEtcd, openEtcdLog } from './etcd-engine.js';
 
 export const MemberLogsOf = port('MemberLogs');

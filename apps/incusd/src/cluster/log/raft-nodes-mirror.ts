@@ -3,9 +3,9 @@ import { type LocalStore, RAFT_ROLES, type RaftNode, type RaftRole } from '@incu
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isStalled } from '@incus/db/store/proposals.js';
-import type { Log } from '../../log.js';
-import type { ThisMember } from '../../member/this-member.js';
-import { everyRound } from '../../member/rounds.js';
+import type { Log } from '../../core/log.js';
+import type { ThisMember } from '../../core/member/this-member.js';
+import { everyRound } from '../../core/member/rounds.js';
 import { standbysOf } from './voter-choice.js';
 
 const EVERY_MS = 500;

@@ -3,13 +3,13 @@ import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isStalled } from '@incus/db/store/proposals.js';
-import type { Log } from '../../log.js';
-import { Loop } from '../../loop.js';
+import type { Log } from '../../core/log.js';
+import { Loop } from '../../core/loop.js';
 import { handOver } from './hand-over.js';
-import type { Peers } from '../../member/peers.js';
-import { presenceIn } from '../../member/presence.js';
+import type { Peers } from '../../core/member/peers.js';
+import { presenceIn } from '../../core/member/presence.js';
 import { successorOfWitness, voterDomainOf } from './witness-roles.js';
-import { rounds } from '../../member/rounds.js';
+import { rounds } from '../../core/member/rounds.js';
 import { type MemberFacts, nextChange } from './voter-choice.js';
 
 const EVERY_MS = 500;

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { rm } from '@incus/drivers/host/lanes/files.js';
-import { Settings } from '../../config/settings.js';
+import { Settings } from '../../core/config/settings.js';
 import {
   clusterFiles,
   fingerprintOfPem,
@@ -9,7 +9,7 @@ import {
   ServerCertificate,
   type ShownCertificate,
   createCertificate,
-} from '../../member/certificate.js';
+} from '../../core/member/certificate.js';
 import { HttpsListener } from '../../server/https-listener.js';
 
 type KeyPair = Pick<ServerCertificate, 'certificate' | 'key'>;

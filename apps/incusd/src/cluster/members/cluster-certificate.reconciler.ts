@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { findClusterCertificate } from '@incus/db/repositories/cluster/cluster-certificate.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { Log } from '../../log.js';
-import { ServerCertificate, type ShownCertificate } from '../../member/certificate.js';
-import { StoreOf } from '../../store.port.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { Log } from '../../core/log.js';
+import { ServerCertificate, type ShownCertificate } from '../../core/member/certificate.js';
+import { StoreOf } from '../../core/store.port.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { CertificateInstaller } from './certificate-installer.js';
 
 /** Makes this member show the cluster certificate that the database holds. */

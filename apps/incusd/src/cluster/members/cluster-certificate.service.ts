@@ -4,15 +4,15 @@ import type { ClusterCertificatePut } from '@incus/api/cluster/cluster.js';
 import { checkKeyPair } from '@incus/client/pem-file.js';
 import { findClusterCertificate, putClusterCertificate } from '@incus/db/repositories/cluster/cluster-certificate.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { clock } from '../../clock.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
-import { fingerprintOfPem, ServerCertificate, type ShownCertificate } from '../../member/certificate.js';
-import { StoreOf } from '../../store.port.js';
-import { WarningsService } from '../../warnings/warnings.service.js';
-import { PeerReconcilers } from '../../member/peer-reconcilers.js';
+import type { Caller } from '../../core/access/caller.js';
+import { clock } from '../../core/clock.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
+import { fingerprintOfPem, ServerCertificate, type ShownCertificate } from '../../core/member/certificate.js';
+import { StoreOf } from '../../core/store.port.js';
+import { WarningsService } from '../../core/warnings/warnings.service.js';
+import { PeerReconcilers } from '../../core/member/peer-reconcilers.js';
 import { refuseWhileAcmeIsOn } from './manual-certificate.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { ClusterCertificateReconciler } from './cluster-certificate.reconciler.js';
 
 /**

@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { Settings } from '../../config/settings.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
-import { Log } from '../../log.js';
+import type { Caller } from '../../core/access/caller.js';
+import { Settings } from '../../core/config/settings.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
+import { Log } from '../../core/log.js';
 import { NetworksReconciler } from '../../networks/reconcile/networks.reconciler.js';
 import { PoolsReconciler } from '../../storage/pools/pools.reconciler.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { dropFormerSettings } from './former-settings.js';
 import { MembershipSwitch } from './membership-switch.js';
 

@@ -6,7 +6,7 @@ import type { Tx } from '@incus/db/store/store.js';
 import { type MemberSettings, restoreMemberSettings } from '@incus/db/transfer/member-settings.js';
 import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 import { readFile, rm, writeFile } from '@incus/drivers/host/lanes/files.js';
-import type { Paths } from '../../config/settings.js';
+import type { Paths } from '../../core/config/settings.js';
 import { rejoinNotices } from './settings-notices.js';
 
 /** A server that left its cluster keeps the settings it had as a member in this file, until it joins again. */

@@ -7,11 +7,11 @@ import { type MemberSettings, settingsOfMember } from '@incus/db/transfer/member
 import type { Store } from '@incus/db/store/store.js';
 import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 import { rm } from '@incus/drivers/host/lanes/files.js';
-import { clock } from '../../clock.js';
-import type { Paths } from '../../config/settings.js';
-import type { Log } from '../../log.js';
-import type { ServerCertificate } from '../../member/certificate.js';
-import type { ThisMember } from '../../member/this-member.js';
+import { clock } from '../../core/clock.js';
+import type { Paths } from '../../core/config/settings.js';
+import type { Log } from '../../core/log.js';
+import type { ServerCertificate } from '../../core/member/certificate.js';
+import type { ThisMember } from '../../core/member/this-member.js';
 import { keepFormerSettings } from './former-settings.js';
 
 /** The cluster database at the time when this server left. The next start imports the server's own objects from it. */

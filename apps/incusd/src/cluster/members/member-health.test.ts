@@ -3,7 +3,7 @@ import type { LogMemberStatus, LogStatus } from '@incus/cluster/ports/replicated
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { healthOf } from './member-health.js';
 import { logAddressFor } from '../log/member-log.js';
-import { noteOf } from '../../member/presence.js';
+import { noteOf } from '../../core/member/presence.js';
 
 const status = (reachable: boolean): LogStatus => ({
   self: 'a',

@@ -1,7 +1,7 @@
 import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import type { Peers } from '../../member/peers.js';
-import { presenceIn, type StalledDisk } from '../../member/presence.js';
+import type { Peers } from '../../core/member/peers.js';
+import { presenceIn, type StalledDisk } from '../../core/member/presence.js';
 
 export interface Health {
   readonly status: 'Online' | 'Offline' | 'Evacuated' | 'Evacuating' | 'Restoring';

@@ -6,7 +6,7 @@ import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.r
 import type { View } from '@incus/db/store/store.js';
 import { MEMBER_NETWORK_KEYS } from '@incus/api/networks/network-types.js';
 import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
-import type { ThisMember } from '../../member/this-member.js';
+import type { ThisMember } from '../../core/member/this-member.js';
 
 /** The member-specific keys of pools and networks, for which a joining server is asked. A witness has none, so it takes a server's. */
 export function memberKeysOf(view: View, asked: Pick<ThisMember, 'id' | 'name' | 'isWitness'>): ClusterMemberConfigKey[] {

@@ -7,9 +7,9 @@ import type { Store } from '@incus/db/store/store.js';
 import { readFile } from '@incus/drivers/host/lanes/files.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoragePoolsService } from '../../storage/pools/storage-pools.service.js';
-import { StoreOf } from '../../store.port.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { ifAnswering } from '../../stalls.js';
+import { StoreOf } from '../../core/store.port.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { ifAnswering } from '../../core/stalls.js';
 
 /** `GET /1.0/cluster/members/{name}/state`. */
 @Injectable()

@@ -18,16 +18,16 @@ import {
 import type { Store } from '@incus/db/store/store.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import { isDeclaredOff } from '@incus/db/repositories/cluster/nodes-declared-off.repository.js';
-import type { Caller } from '../../access/caller.js';
-import { clock } from '../../clock.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
-import { StoreOf } from '../../store.port.js';
-import { WarningsService } from '../../warnings/warnings.service.js';
+import type { Caller } from '../../core/access/caller.js';
+import { clock } from '../../core/clock.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
+import { StoreOf } from '../../core/store.port.js';
+import { WarningsService } from '../../core/warnings/warnings.service.js';
 import { checkMemberConfig } from './member-config.js';
 import { type Health, healthOf } from './member-health.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { everyRound } from '../../member/rounds.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { everyRound } from '../../core/member/rounds.js';
 import { standbysOf } from '../log/voter-choice.js';
 import { ServerConfigService } from '../../server/server-config.service.js';
 

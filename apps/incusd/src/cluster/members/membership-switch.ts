@@ -3,10 +3,10 @@ import type { Undo } from '@incus/base/undo.js';
 import type { EtcdAccess } from '@incus/cluster/etcd/etcd-folder.js';
 import type { LocalStore, LogPlace } from '@incus/db/local/local-store.js';
 import type { MemberContent } from '@incus/db/transfer/member-content.js';
-import { Log } from '../../log.js';
-import type { Admission, Application } from '../../member/joining-messages.js';
+import { Log } from '../../core/log.js';
+import type { Admission, Application } from '../../core/member/joining-messages.js';
 import { HttpsListener } from '../../server/https-listener.js';
-import { LocalStoreOf } from '../../store.port.js';
+import { LocalStoreOf } from '../../core/store.port.js';
 import { LogSwitch } from '../log/log-switch.js';
 import { CertificateInstaller } from './certificate-installer.js';
 

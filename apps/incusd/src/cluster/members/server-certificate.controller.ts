@@ -3,11 +3,11 @@ import { z } from 'zod';
 import { invalid } from '@incus/base/fault.js';
 import { checkKeyPair } from '@incus/client/pem-file.js';
 import type { Store } from '@incus/db/store/store.js';
-import { clock } from '../../clock.js';
-import { type Reply, sync } from '../../http/reply.js';
-import { Json } from '../../http/request.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { clock } from '../../core/clock.js';
+import { type Reply, sync } from '../../core/http/reply.js';
+import { Json } from '../../core/http/request.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { CertificateInstaller } from './certificate-installer.js';
 import { refuseWhileAcmeIsOn } from './manual-certificate.js';
 

@@ -3,11 +3,11 @@ import { WebSocket } from 'ws';
 import type { Event } from '@incus/api/server/event.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { EventHub } from '../../events/event-hub.js';
-import type { Log } from '../../log.js';
+import type { EventHub } from '../../core/events/event-hub.js';
+import type { Log } from '../../core/log.js';
 import { PeerOperations } from './peer-operations.js';
-import type { Peers } from '../../member/peers.js';
-import { everyRound } from '../../member/rounds.js';
+import type { Peers } from '../../core/member/peers.js';
+import { everyRound } from '../../core/member/rounds.js';
 
 /** A member that has joined or returned is subscribed to within this time. */
 const EVERY_MS = 500;

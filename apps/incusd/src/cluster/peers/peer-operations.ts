@@ -3,7 +3,7 @@ import type { Event } from '@incus/api/server/event.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import { Fault } from '@incus/base/fault.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { clock } from '../../clock.js';
+import { clock } from '../../core/clock.js';
 
 /** The operations of a member that is silent for longer count as failed. */
 const PATIENCE_MS = 5_000;

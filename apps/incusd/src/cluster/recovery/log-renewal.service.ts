@@ -10,16 +10,16 @@ import {
   renewLogMember,
 } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { clock } from '../../clock.js';
-import { Log } from '../../log.js';
-import { StoreOf } from '../../store.port.js';
+import { clock } from '../../core/clock.js';
+import { Log } from '../../core/log.js';
+import { StoreOf } from '../../core/store.port.js';
 import { peersOf } from '../log/address-book.js';
 import { farewellTo } from '../log/farewell.js';
 import { changeLog } from '../log/log-changes.js';
 import { LogSwitch } from '../log/log-switch.js';
 import { MemberRemoval } from '../members/member-removal.service.js';
-import type { RenewedPlace } from '../../member/joining-messages.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
+import type { RenewedPlace } from '../../core/member/joining-messages.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
 
 const MEMBERSHIP_MS = 30_000;
 

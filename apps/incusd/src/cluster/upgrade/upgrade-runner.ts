@@ -5,8 +5,8 @@ import type { UpgradeCommand } from '@incus/api/cluster/upgrade.js';
 import { inspectProcess, isRunning, startDetached } from '@incus/drivers/host/kernel/detached.js';
 import { existsSync, readFileSync, rmSync, writeFileSync } from '@incus/drivers/host/lanes/blocking.js';
 import { open } from '@incus/drivers/host/lanes/files.js';
-import { Settings } from '../../config/settings.js';
-import { Log } from '../../log.js';
+import { Settings } from '../../core/config/settings.js';
+import { Log } from '../../core/log.js';
 
 const PACKAGE_HOME = '/usr/lib/incus-ts/';
 const PACKAGE_COMMAND = 'apt-get update && apt-get install --yes --only-upgrade -o Dpkg::Options::=--force-confold incus-ts';

@@ -1,5 +1,5 @@
 import { Controller, Get, Inject, Post } from '@nestjs/common';
-import { type Reply, sync } from '../../http/reply.js';
+import { type Reply, sync } from '../../core/http/reply.js';
 import { UpgradeRunner } from './upgrade-runner.js';
 import { UpgradeService } from './upgrade.service.js';
 

@@ -6,10 +6,10 @@ import { quote } from '@incus/api/values/go-text.js';
 import { listNodes, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { waitsForOperator } from '@incus/db/store/schema-upgrade.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
-import { BOOT } from '../../member/presence.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
+import { BOOT } from '../../core/member/presence.js';
 
 /** The versions of the cluster and its members, and the schema step that ends an upgrade. */
 @Injectable()

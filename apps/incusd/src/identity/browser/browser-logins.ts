@@ -2,11 +2,11 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Fault } from '@incus/base/fault.js';
 import { type AuthLoginRecord, findAuthLogin } from '@incus/db/repositories/access/auth-logins.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { Identity } from '../../access/caller.js';
-import { TlsConnections } from '../../access/tls-connections.js';
-import type { TrustStore } from '../../access/trust.js';
-import { clock } from '../../clock.js';
-import type { VersionGate } from '../../member/version-gate.js';
+import type { Identity } from '../../core/access/caller.js';
+import { TlsConnections } from '../../core/access/tls-connections.js';
+import type { TrustStore } from '../../core/access/trust.js';
+import { clock } from '../../core/clock.js';
+import type { VersionGate } from '../../core/member/version-gate.js';
 import { hashOf, TIMER_MAX_MS } from '../tokens/token-holders.js';
 import { cookieSecretsOf } from './login-cookie.js';
 

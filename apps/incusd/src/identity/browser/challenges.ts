@@ -1,8 +1,8 @@
 import { createHmac, createPrivateKey, randomBytes, timingSafeEqual } from 'node:crypto';
 import { useChallenge } from '@incus/db/repositories/access/auth-passkeys.repository.js';
 import type { Tx } from '@incus/db/store/store.js';
-import { clock } from '../../clock.js';
-import type { ServerCertificate } from '../../member/certificate.js';
+import { clock } from '../../core/clock.js';
+import type { ServerCertificate } from '../../core/member/certificate.js';
 
 export const CHALLENGE_LIFETIME_MS = 5 * 60_000;
 

@@ -6,10 +6,10 @@ import type { Holder } from '@incus/db/repositories/access/auth-holders.js';
 import { type AuthLoginRecord, findAuthLogin } from '@incus/db/repositories/access/auth-logins.repository.js';
 import { certificateExists, getCertificate } from '@incus/db/repositories/access/certificates.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { may } from '../../access/authorizer.js';
-import type { Caller } from '../../access/caller.js';
-import { SERVER } from '../../access/entitlements.js';
-import type { TrustStore } from '../../access/trust.js';
+import { may } from '../../core/access/authorizer.js';
+import type { Caller } from '../../core/access/caller.js';
+import { SERVER } from '../../core/access/entitlements.js';
+import type { TrustStore } from '../../core/access/trust.js';
 import type { Visitor } from './visitor.js';
 
 /** Which identities can have logins, links and passkeys. `docs/decisions/0037-browser-logins.md` gives the reasons. */

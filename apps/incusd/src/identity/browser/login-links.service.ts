@@ -11,11 +11,11 @@ import {
   insertAuthLoginLink,
 } from '@incus/db/repositories/access/auth-logins.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { requireRights } from '../../access/commit-rights.js';
-import { clock } from '../../clock.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
+import { requireRights } from '../../core/access/commit-rights.js';
+import { clock } from '../../core/clock.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { HttpsListener } from '../../server/https-listener.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { hashOf } from '../tokens/token-holders.js';
 import { currentLogin, idOf, isAdministrator, namedHolder, ownHolder, ownIdOf } from './holders.js';
 import { auditAs, AuthLoginsService, loginFailed, type NewLogin, newSecret } from './logins.service.js';

@@ -16,15 +16,15 @@ import {
 import { passkeysOf } from '@incus/db/repositories/access/auth-passkeys.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
-import { TrustStore } from '../../access/trust.js';
-import { clock } from '../../clock.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { StoreOf } from '../../store.port.js';
+import { TrustStore } from '../../core/access/trust.js';
+import { clock } from '../../core/clock.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { StoreOf } from '../../core/store.port.js';
 import { hashOf } from '../tokens/token-holders.js';
 import { endOfHolder, idOf, managedBy } from './holders.js';
 import type { Visitor } from './visitor.js';
-import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
+import { type TrustedClock, TrustedClockOf } from '../../core/member/trusted-clock.js';
 
 /** What a link or passkey entitles a browser to. */
 export interface Grant extends Pick<AuthLoginRecord, 'method' | 'passkeyId' | 'parentId' | 'isTemporary'> {

@@ -7,7 +7,7 @@ import { LINKS_MAX } from '@incus/db/repositories/access/auth-logins.repository.
 import { DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
 import { LoginBrowser } from '../../../../../test/fixtures/login-browser.js';
 import { until } from '../../../../../test/fixtures/until.js';
-import { STRANGER_REFUSALS_MAX } from '../../audit/refusal-limit.js';
+import { STRANGER_REFUSALS_MAX } from '../audit/refusal-limit.js';
 
 const LINKS = '/1.0/x-auth/login-links';
 const LOGINS = '/1.0/x-auth/logins';

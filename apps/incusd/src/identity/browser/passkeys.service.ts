@@ -19,12 +19,12 @@ import {
 } from '@incus/db/repositories/access/auth-passkeys.repository.js';
 import { getCertificate } from '@incus/db/repositories/access/certificates.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { clock } from '../../clock.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
-import { ServerCertificate } from '../../member/certificate.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { clock } from '../../core/clock.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
+import { ServerCertificate } from '../../core/member/certificate.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { StoreOf } from '../../core/store.port.js';
 import { CHALLENGE_LIFETIME_MS, Challenges } from './challenges.js';
 import { currentLogin, idOf, managedBy, ownHolder } from './holders.js';
 import { auditAs, AuthLoginsService, loginFailed, type NewLogin } from './logins.service.js';

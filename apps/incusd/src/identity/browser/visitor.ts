@@ -2,9 +2,9 @@ import { TLSSocket } from 'node:tls';
 import { createParamDecorator, type ExecutionContext } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
 import type { AuthLoginRecord } from '@incus/db/repositories/access/auth-logins.repository.js';
-import type { Caller } from '../../access/caller.js';
-import { identityShown } from '../../access/credentials.js';
-import { type AuditNote, noteForAudit } from '../../http/audit-notes.js';
+import type { Caller } from '../../core/access/caller.js';
+import { identityShown } from '../../core/access/credentials.js';
+import { type AuditNote, noteForAudit } from '../../core/http/audit-notes.js';
 import { browserLoginOf } from './browser-logins.js';
 
 const USER_AGENT_MAX = 256;

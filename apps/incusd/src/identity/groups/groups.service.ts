@@ -23,14 +23,14 @@ import { listAuthTokens } from '@incus/db/repositories/access/auth-tokens.reposi
 import { getCertificate, listCertificates } from '@incus/db/repositories/access/certificates.repository.js';
 import { readServerConfig, writeServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { type Caller, limitsOf } from '../../access/caller.js';
-import { type Role, ROLES } from '../../access/entitlements.js';
-import { OpenFgaAuthorizer } from '../../access/openfga/openfga-authorizer.js';
-import { openFgaSettings } from '../../access/openfga/openfga-settings.js';
-import { routeOf } from '../../access/route-settings.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { StoreOf } from '../../store.port.js';
+import { type Caller, limitsOf } from '../../core/access/caller.js';
+import { type Role, ROLES } from '../../core/access/entitlements.js';
+import { OpenFgaAuthorizer } from '../../core/access/openfga/openfga-authorizer.js';
+import { openFgaSettings } from '../../core/access/openfga/openfga-settings.js';
+import { routeOf } from '../../core/access/route-settings.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { StoreOf } from '../../core/store.port.js';
 import { checkIdentityName, checkUserName } from '../identity-name.js';
 
 const EVERYTHING: AuthRole = { role: 'admin', type: 'server', project: '', name: '' };

@@ -1,6 +1,6 @@
 import { rolesOn } from '@incus/db/repositories/access/auth-groups.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { type Change, type ObjectKind, type Participant, effect } from '../../changes/participant.js';
+import { type Change, type ObjectKind, type Participant, effect } from '../../core/changes/participant.js';
 
 const BY_ID = { follow: 'A role names its object by ID' };
 

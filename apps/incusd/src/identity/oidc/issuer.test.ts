@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { type CryptoKey, exportJWK, generateKeyPair, type JSONWebKeySet, type JWTPayload, SignJWT, UnsecuredJWT } from 'jose';
 import { ServiceClient } from '@incus/client/web/service-client.js';
-import type { OidcSettings } from '../../access/oidc-settings.js';
+import type { OidcSettings } from '../../core/access/oidc-settings.js';
 import { Issuer } from './issuer.js';
 
 /** What a server accepts from an issuer, one that signs whatever a test wants included. */

@@ -5,7 +5,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import type { ServiceClient } from '@incus/client/web/service-client.js';
 import { issuerReason } from '@incus/client/web/issuer-reason.js';
 import { IssuerKeys } from './issuer-keys.js';
-import type { OidcSettings } from '../../access/oidc-settings.js';
+import type { OidcSettings } from '../../core/access/oidc-settings.js';
 
 /** Clocks of issuer and members may differ by so much. */
 const CLOCK_SKEW_S = 30;

@@ -2,7 +2,7 @@ import { BlockList, isIP } from 'node:net';
 import type { JWTPayload } from 'jose';
 import { Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
-import type { OidcSettings } from '../../access/oidc-settings.js';
+import type { OidcSettings } from '../../core/access/oidc-settings.js';
 
 /**
  * Who a token is about: the claim that the administrator chose, else the e-mail address, else the subject.

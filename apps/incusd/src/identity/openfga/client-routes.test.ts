@@ -4,10 +4,10 @@ import { serverConfigNow } from '@incus/db/repositories/server/server-config.rep
 import { DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
 import { OpenFgaServer } from '../../../../../test/fixtures/openfga-server.js';
 import { until } from '../../../../../test/fixtures/until.js';
-import type { Caller } from '../../access/caller.js';
-import { ClientRoutes } from '../../access/client-routes.js';
-import { INCUS_MODEL } from '../../access/openfga/openfga-model.js';
-import { routeOf, sendsOidcToOpenFga } from '../../access/route-settings.js';
+import type { Caller } from '../../core/access/caller.js';
+import { ClientRoutes } from '../../core/access/client-routes.js';
+import { INCUS_MODEL } from '../../core/access/openfga/openfga-model.js';
+import { routeOf, sendsOidcToOpenFga } from '../../core/access/route-settings.js';
 
 const NOTHING = 'def authorize(details, object, entitlement):\n  return False\n';
 const openFga = new OpenFgaServer();

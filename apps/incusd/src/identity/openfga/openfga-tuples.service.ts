@@ -3,16 +3,16 @@ import { instancesWithKey } from '@incus/db/repositories/instances/instances-by-
 import { listNamedObjects, NAMED_TABLES } from '@incus/db/repositories/core/named-objects.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Commit, Store, View } from '@incus/db/store/store.js';
-import { type ObjectType, projectObject, SERVER } from '../../access/entitlements.js';
-import { OpenFgaClient, type Tuple } from '../../access/openfga/openfga-client.js';
-import { isNameable, objectId } from '../../access/openfga/openfga-object.js';
-import { openFgaSettings } from '../../access/openfga/openfga-settings.js';
-import { clock } from '../../clock.js';
-import { serviceClient } from '../../config/outgoing-calls.js';
-import { Log } from '../../log.js';
-import { LeaderDuty } from '../../member/leader-duty.js';
-import { StoreOf } from '../../store.port.js';
-import { WarningsService } from '../../warnings/warnings.service.js';
+import { type ObjectType, projectObject, SERVER } from '../../core/access/entitlements.js';
+import { OpenFgaClient, type Tuple } from '../../core/access/openfga/openfga-client.js';
+import { isNameable, objectId } from '../../core/access/openfga/openfga-object.js';
+import { openFgaSettings } from '../../core/access/openfga/openfga-settings.js';
+import { clock } from '../../core/clock.js';
+import { serviceClient } from '../../core/config/outgoing-calls.js';
+import { Log } from '../../core/log.js';
+import { LeaderDuty } from '../../core/member/leader-duty.js';
+import { StoreOf } from '../../core/store.port.js';
+import { WarningsService } from '../../core/warnings/warnings.service.js';
 
 /** Somebody else may have changed the store: it is compared as a whole again after so long. */
 const COMPARED_MS = 3_600_000;

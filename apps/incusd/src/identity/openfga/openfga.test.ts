@@ -7,9 +7,9 @@ import { OpenFgaServer, type Tuple } from '../../../../../test/fixtures/openfga-
 import { RobotBrowser } from '../../../../../test/fixtures/robot-browser.js';
 import { until } from '../../../../../test/fixtures/until.js';
 import { ownVersion } from '../../cluster/members/own-version.js';
-import { FORWARDED } from '../../access/forwarded.js';
-import { OpenFgaAuthorizer } from '../../access/openfga/openfga-authorizer.js';
-import { OpenFgaClient } from '../../access/openfga/openfga-client.js';
+import { FORWARDED } from '../../core/access/forwarded.js';
+import { OpenFgaAuthorizer } from '../../core/access/openfga/openfga-authorizer.js';
+import { OpenFgaClient } from '../../core/access/openfga/openfga-client.js';
 
 /** People whose rights are in OpenFGA, over real connections. */
 

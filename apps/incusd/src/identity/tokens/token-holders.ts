@@ -4,10 +4,10 @@ import { Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { type AuthTokenRecord, recordAuthTokenUse } from '@incus/db/repositories/access/auth-tokens.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Identity, RolesOfGroups } from '../../access/caller.js';
-import type { GroupRights } from '../../access/group-rights.js';
-import { clock } from '../../clock.js';
-import type { Log } from '../../log.js';
+import type { Identity, RolesOfGroups } from '../../core/access/caller.js';
+import type { GroupRights } from '../../core/access/group-rights.js';
+import { clock } from '../../core/clock.js';
+import type { Log } from '../../core/log.js';
 
 /** Tells tokens from those of OpenID Connect, and lets scanners find one that was published by mistake. */
 export const TOKEN_PREFIX = 'incus_';

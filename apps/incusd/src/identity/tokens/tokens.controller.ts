@@ -1,10 +1,10 @@
 import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
 import type { AuthTokensPost } from '@incus/api/access/auth-token.js';
 import { AuthTokensPostSchema } from '@incus/api/access/auth-token.schema.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { listReply } from '../../http/list.js';
-import { created, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { listReply } from '../../core/http/list.js';
+import { created, type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, Json, type ListQuery, ListQueryOf, PathName } from '../../core/http/request.js';
 import { AuthTokensService } from './tokens.service.js';
 
 const linkTo = (name: string): string => link(DEFAULT_PROJECT, 'x-auth', 'tokens', name);

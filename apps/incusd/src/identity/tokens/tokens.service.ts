@@ -13,10 +13,10 @@ import {
   listAuthTokens,
 } from '@incus/db/repositories/access/auth-tokens.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { clock } from '../../clock.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { clock } from '../../core/clock.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
+import { StoreOf } from '../../core/store.port.js';
 import { checkIdentityName } from '../identity-name.js';
 import { hashOf, TOKEN_PREFIX } from './token-holders.js';
 

@@ -1,11 +1,11 @@
 import { Controller, Get, Inject } from '@nestjs/common';
 import type { Store } from '@incus/db/store/store.js';
-import { accessTo } from '../../access/access-list.js';
-import type { Caller } from '../../access/caller.js';
-import { TrustStore } from '../../access/trust.js';
-import { type Reply, sync } from '../../http/reply.js';
-import { CallerOf, PathName } from '../../http/request.js';
-import { StoreOf } from '../../store.port.js';
+import { accessTo } from '../../core/access/access-list.js';
+import type { Caller } from '../../core/access/caller.js';
+import { TrustStore } from '../../core/access/trust.js';
+import { type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, PathName } from '../../core/http/request.js';
+import { StoreOf } from '../../core/store.port.js';
 import { InstancesService } from '../listing/instances.service.js';
 
 @Controller('1.0/instances/:name/access')

@@ -1,6 +1,6 @@
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import type { OperationsService } from '../../operations/operations.service.js';
-import type { SecretSockets } from '../../operations/secret-sockets.js';
+import type { OperationsService } from '../../core/operations/operations.service.js';
+import type { SecretSockets } from '../../core/operations/secret-sockets.js';
 import { resourcesOf } from '../core/instance-resources.js';
 
 type Begun = Parameters<OperationsService['begin']>[1];

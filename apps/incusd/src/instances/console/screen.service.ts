@@ -5,12 +5,12 @@ import { type GraphicalConsole, hasScreen } from '@incus/drivers/instance/capabi
 import { receiveStream, sendStream } from '@incus/drivers/instance/socket-stream.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { WebSocket } from 'ws';
-import type { Caller } from '../../access/caller.js';
-import { type EventHub, EventHubOf } from '../../events/event-hub.js';
-import { keepAlive } from '../../events/events.upgrade.js';
-import type { Operation } from '../../operations/operation.js';
-import { OperationsService } from '../../operations/operations.service.js';
-import { SecretSockets } from '../../operations/secret-sockets.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type EventHub, EventHubOf } from '../../core/events/event-hub.js';
+import { keepAlive } from '../../core/events/events.upgrade.js';
+import type { Operation } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
+import { SecretSockets } from '../../core/operations/secret-sockets.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SpecBuilder } from '../spec/spec-builder.js';

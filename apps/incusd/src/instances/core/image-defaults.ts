@@ -1,7 +1,7 @@
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import { expand } from '@incus/db/repositories/instances/instances.repository.js';
-import type { SourceImage } from '../../images/image-source.port.js';
+import type { SourceImage } from '../images/image-source.port.js';
 
 interface Configured {
   readonly config: ConfigMap;

@@ -1,7 +1,7 @@
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { AnnouncedEvent } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
+import type { Caller } from '../../core/access/caller.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
 
 /** A lifecycle event about an instance. */
 export const eventOf = (

@@ -1,7 +1,7 @@
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import type { Caller } from '../../access/caller.js';
-import { port } from '../../port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { port } from '../../core/port.js';
 
 /** Moves instances to other members of the cluster. Call it on the member that has the instance. */
 export interface InstanceMover {

@@ -1,5 +1,5 @@
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { link } from '../../access/caller.js';
+import { link } from '../../core/access/caller.js';
 
 /** The `resources` of an operation on one instance. */
 export const resourcesOf = ({ project, name }: Pick<InstanceRecord, 'project' | 'name'>): { instances: string[] } => ({

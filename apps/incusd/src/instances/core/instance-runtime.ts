@@ -6,19 +6,19 @@ import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/dri
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { type InstanceRecord, findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { OrderedLocks } from '../../changes/ordered-locks.js';
-import { clock } from '../../clock.js';
-import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
-import { type DiskReader, NbdLock } from '../../changes/nbd-lock.js';
+import { OrderedLocks } from '../../core/changes/ordered-locks.js';
+import { clock } from '../../core/clock.js';
+import { type InstanceDrivers, InstanceDriversOf } from '../drivers/instance-drivers.port.js';
+import { type DiskReader, NbdLock } from '../../core/changes/nbd-lock.js';
 import { RunningExports } from './running-exports.js';
 import type { Trial } from './trial.js';
-import { Journal } from '../../changes/journal.js';
-import { LOCK_TIMEOUT_MS, lockWait } from '../../changes/lock-wait.js';
-import { dependentsSubject, instanceSubject } from '../../changes/records.js';
-import { Recovery } from '../../changes/recovery.js';
-import { instanceMoved } from '../../member/instance-moved.js';
-import { StoreOf } from '../../store.port.js';
-import { type Disk, disksOf, silenceOf, untilStalled } from '../../stalls.js';
+import { Journal } from '../../core/changes/journal.js';
+import { LOCK_TIMEOUT_MS, lockWait } from '../../core/changes/lock-wait.js';
+import { dependentsSubject, instanceSubject } from '../../core/changes/records.js';
+import { Recovery } from '../../core/changes/recovery.js';
+import { instanceMoved } from '../../core/member/instance-moved.js';
+import { StoreOf } from '../../core/store.port.js';
+import { type Disk, disksOf, silenceOf, untilStalled } from '../../core/stalls.js';
 
 interface Running {
   readonly handle: InstanceHandle;

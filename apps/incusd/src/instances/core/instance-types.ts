@@ -13,7 +13,7 @@ import { expand } from '@incus/db/repositories/instances/instances.repository.js
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { serverWeb } from '../../config/outgoing-calls.js';
+import { serverWeb } from '../../core/config/outgoing-calls.js';
 import { requestedProfiles } from './requested-profiles.js';
 
 const TIME_LIMIT_MS = 10_000;

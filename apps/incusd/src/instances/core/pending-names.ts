@@ -3,7 +3,7 @@ import { conflict } from '@incus/base/fault.js';
 import { instanceNameError, requireName } from '@incus/api/values/names.js';
 import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { randomName } from './random-name.js';
 
 /** The names of instances that are being created. A second request for such a name is refused at once. */

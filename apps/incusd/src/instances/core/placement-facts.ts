@@ -10,12 +10,12 @@ import { membersWarning } from '@incus/db/repositories/server/warnings.repositor
 import type { View } from '@incus/db/store/store.js';
 import type { Labelled } from '@incus/scheduler/layout.js';
 import { type Candidate, networkKey, type Wish } from '@incus/scheduler/placement.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { devicesOfType } from './device-selectors.js';
 import { allowedGroups } from '@incus/api/projects/project-restrictions.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
-import { hasStalledSystem } from '../../member/presence.js';
+import { hasStalledSystem } from '../../core/member/presence.js';
 
 /** The cluster group that a client placed an instance in. Automatic moves keep the instance in that group. */
 export const GROUP_KEY = 'volatile.cluster.group';

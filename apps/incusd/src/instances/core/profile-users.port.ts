@@ -1,7 +1,7 @@
 import type { ProfilePut } from '@incus/api/projects/profile.js';
 import type { ProfileRecord } from '@incus/db/repositories/projects/profiles.repository.js';
-import type { Caller } from '../../access/caller.js';
-import { port } from '../../port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { port } from '../../core/port.js';
 
 /** The instances that use a profile. They can block its change, and running ones are updated after it. */
 export interface ProfileUsers {

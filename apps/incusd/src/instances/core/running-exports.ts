@@ -1,5 +1,5 @@
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { NbdLock } from '../../changes/nbd-lock.js';
+import { NbdLock } from '../../core/changes/nbd-lock.js';
 
 /**
  * The exports that are reading the files of instances. An export can take hours, so it does not hold the instance's lock. A change of

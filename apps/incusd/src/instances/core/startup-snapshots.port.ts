@@ -1,6 +1,6 @@
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import type { Caller } from '../../access/caller.js';
-import { port } from '../../port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { port } from '../../core/port.js';
 
 /** Takes the snapshots that are scheduled for the start of an instance. */
 export interface StartupSnapshots {

@@ -7,13 +7,13 @@ import { effectiveProject } from '@incus/db/repositories/projects/projects.repos
 import type { Store } from '@incus/db/store/store.js';
 import { furtherDisksOf } from '@incus/drivers/image/foreign/further-disks.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
-import { demandInProject } from '../../access/authorizer.js';
-import type { Caller } from '../../access/caller.js';
-import type { Operation } from '../../operations/operation.js';
-import { stepProgress } from '../../operations/step-progress.js';
+import { demandInProject } from '../../core/access/authorizer.js';
+import type { Caller } from '../../core/access/caller.js';
+import type { Operation } from '../../core/operations/operation.js';
+import { stepProgress } from '../../core/operations/step-progress.js';
 import { StorageVolumesService } from '../../storage/custom-volumes/storage-volumes.service.js';
 import { VolumeImportService } from '../../storage/volume-exports/volume-import.service.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 
 /** A guest gets its disks in the order of their names, so all numbers have the same width. */
 const deviceName = (number: number, last = 0): string => `image-disk${String(number).padStart(String(last).length, '0')}`;

@@ -2,11 +2,11 @@ import { Inject, Injectable } from '@nestjs/common';
 import { insertInstanceSnapshot, type NewInstanceSnapshot } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { getInstance, insertInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
 import { InstanceDevices } from '../devices/instance-devices.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { requireNewPlacement } from '../core/placement-rules.js';
 import { PowerOperations } from '../lifecycle/power-operations.service.js';
@@ -14,7 +14,7 @@ import { PLAIN_START } from '../lifecycle/power-actions.js';
 import { snapshotEvent } from '../listing/snapshot-render.js';
 import type { NewInstancePlan } from './new-instance-planner.js';
 import type { Arrivals } from '../../storage/dependents/dependent-arrivals.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
 
 /** The parts of a creation that depend on the source of the instance. */
 export interface InstanceContent {

@@ -1,7 +1,7 @@
 import { formatByteSize } from '@incus/api/values/units.js';
 import type { ProgressReport } from '@incus/drivers/storage/contract/images.js';
-import { clock } from '../../clock.js';
-import type { Operation } from '../../operations/operation.js';
+import { clock } from '../../core/clock.js';
+import type { Operation } from '../../core/operations/operation.js';
 
 /** Clients redraw a line for every update, so a few per second are enough. */
 const PROGRESS_INTERVAL_MS = 250;

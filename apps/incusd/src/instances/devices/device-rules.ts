@@ -8,7 +8,7 @@ import { DEVICE_TYPES, typesFor } from './registry.js';
 import { faultFrom } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import type { HostPaths } from './host-paths.js';
 
 /** The kinds that this daemon can attach. `none` only hides a device of a profile, so it needs no type. */

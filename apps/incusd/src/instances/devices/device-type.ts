@@ -5,7 +5,7 @@ import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js'
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { ContainerSpec, InstanceSpec, InstanceType, VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
-import type { Settings } from '../../config/settings.js';
+import type { Settings } from '../../core/config/settings.js';
 import type { NicAttachments } from '../../networks/nics/nic-attachments.service.js';
 import type { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import type { DependentSnapshots } from '../../storage/dependents/dependent-snapshots.js';

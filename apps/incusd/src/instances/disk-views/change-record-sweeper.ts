@@ -2,8 +2,8 @@ import { Inject, Injectable } from '@nestjs/common';
 import { findVolumeById } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { ChangeRecords } from '@incus/drivers/disk/changes/change-records.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 
 /** Removes the records of changed blocks whose volumes were deleted, or have moved to a different member. */
 @Injectable()

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { ByteRange, DiskView } from '@incus/drivers/disk/disk-view.js';
-import type { DiskReader, NbdLock } from '../../changes/nbd-lock.js';
+import type { DiskReader, NbdLock } from '../../core/changes/nbd-lock.js';
 
 const READ_BYTES_MAX = 32 * 1024 ** 2;
 

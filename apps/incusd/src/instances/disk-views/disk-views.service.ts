@@ -6,7 +6,7 @@ import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage
 import { ChangeRecords } from '@incus/drivers/disk/changes/change-records.js';
 import type { DiskView } from '@incus/drivers/disk/disk-view.js';
 import { hasDiskViews } from '@incus/drivers/instance/capabilities/disk-views.js';
-import { Log } from '../../log.js';
+import { Log } from '../../core/log.js';
 import type { DiskViews, DiskViewsRequest } from '../../storage/core/disk-views.port.js';
 import { driverRef } from '../core/driver-ref.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';

@@ -10,7 +10,7 @@ import type { DiskMark, MarkedDisk } from '@incus/drivers/storage/contract/snaps
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { refOf } from '../../storage/core/volume-names.js';
 import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
-import type { NbdLock } from '../../changes/nbd-lock.js';
+import type { NbdLock } from '../../core/changes/nbd-lock.js';
 import { capabilitiesOf } from '../../storage/core/usable-pool.js';
 import type { PlannedDisk } from './view-plan.js';
 import type { DiskReadSession } from './disk-read-session.js';

@@ -5,7 +5,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import type { DiskView } from '@incus/drivers/disk/disk-view.js';
 import { hasDiskViews, type WantedDisk } from '@incus/drivers/instance/capabilities/disk-views.js';
 import type { DiskViewsRequest } from '../../storage/core/disk-views.port.js';
-import type { NbdLock } from '../../changes/nbd-lock.js';
+import type { NbdLock } from '../../core/changes/nbd-lock.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { REFUSED_RUNNING, REFUSED_STOPPED } from '../nbd/nbd.service.js';
 import { RunningCopies } from '../snapshots/running-copies.js';

@@ -6,9 +6,9 @@ import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories
 import { type Attachment, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { MarkOrder } from '@incus/drivers/disk/changes/change-records.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import type { DiskViewsRequest } from '../../storage/core/disk-views.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { BlockVolumes } from '../nbd/block-volumes.js';

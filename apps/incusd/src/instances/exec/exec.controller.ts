@@ -1,9 +1,9 @@
 import { Controller, Inject, Post } from '@nestjs/common';
 import type { InstanceExecPost } from '@incus/api/instances/instance-exec.js';
 import { InstanceExecPostSchema } from '@incus/api/instances/instance-exec.schema.js';
-import type { Caller } from '../../access/caller.js';
-import { accepted, type Reply } from '../../http/reply.js';
-import { CallerOf, Json, PathName } from '../../http/request.js';
+import type { Caller } from '../../core/access/caller.js';
+import { accepted, type Reply } from '../../core/http/reply.js';
+import { CallerOf, Json, PathName } from '../../core/http/request.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { ExecService } from './exec.service.js';
 

@@ -12,11 +12,11 @@ import {
 import { listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Commit, Store, View } from '@incus/db/store/store.js';
 import { lanes } from '@incus/drivers/host/lanes/lanes.js';
-import { clock } from '../../clock.js';
-import { within } from '../../deadline.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { Log } from '../../log.js';
-import { LocalStoreOf, StoreOf } from '../../store.port.js';
+import { clock } from '../../core/clock.js';
+import { within } from '../../core/deadline.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { Log } from '../../core/log.js';
+import { LocalStoreOf, StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { DescriptionWriter } from './description-writer.js';
 

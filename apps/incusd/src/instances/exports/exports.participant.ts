@@ -3,7 +3,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import { type BackupTable, instanceBackups, volumeBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { Tx, View } from '@incus/db/store/store.js';
-import { type Change, type ObjectKind, type Participant, effect } from '../../changes/participant.js';
+import { type Change, type ObjectKind, type Participant, effect } from '../../core/changes/participant.js';
 import { exportEvent } from '../../storage/exports/exports.js';
 import { BACKUP_EVENTS } from '../listing/backup-render.js';
 

@@ -10,11 +10,11 @@ import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.re
 import type { Store, View } from '@incus/db/store/store.js';
 import type { BackedUpVolume } from '@incus/drivers/documents/backup-index.js';
 import { type DescribedBackup, readBackupIndex } from '@incus/drivers/image/backup/backup-unpack.js';
-import type { Caller } from '../../access/caller.js';
-import { demandReferences } from '../../access/referenced-objects.js';
-import { clock } from '../../clock.js';
+import type { Caller } from '../../core/access/caller.js';
+import { demandReferences } from '../../core/access/referenced-objects.js';
+import { clock } from '../../core/clock.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { checkBackend } from '../../storage/exports/volume-archive.js';
 import { knownConfig } from '../../storage/core/known-config.js';
 import { ConfigChecks } from '../admission/config-checks.js';

@@ -2,10 +2,10 @@ import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
 import type { InstanceBackupPost, InstanceBackupsPost } from '@incus/api/instances/instance-backup.js';
 import { InstanceBackupPostSchema, InstanceBackupsPostSchema } from '@incus/api/instances/instance-backup.schema.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { accepted, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
-import { fileReply } from '../../http/file-reply.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { accepted, type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../core/http/request.js';
+import { fileReply } from '../../core/http/file-reply.js';
 import { DirectDownload, wantsDownload } from '../../storage/exports/direct-download.js';
 import { InstanceExportsService } from './instance-exports.service.js';
 

@@ -5,7 +5,7 @@ import { holdsDisk } from '@incus/drivers/disk/disk-file.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import type { UploadWork } from '../../storage/exports/uploads.js';

@@ -1,5 +1,5 @@
 import { Controller, Inject } from '@nestjs/common';
-import { FilesController } from '../../files/files.controller.js';
+import { FilesController } from '../../core/files/files.controller.js';
 import { InstanceFiles } from './instance-files.js';
 
 @Controller('1.0/instances/:name/files')

@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { Caller } from '../../access/caller.js';
-import { type EventHub, EventHubOf } from '../../events/event-hub.js';
-import type { FileTree, FileTrees } from '../../files/file-tree.js';
-import { KeptConnections } from '../../files/kept-connections.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type EventHub, EventHubOf } from '../../core/events/event-hub.js';
+import type { FileTree, FileTrees } from '../../core/files/file-tree.js';
+import { KeptConnections } from '../../core/files/kept-connections.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';

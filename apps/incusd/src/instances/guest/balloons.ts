@@ -4,10 +4,10 @@ import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/in
 import type { Store } from '@incus/db/store/store.js';
 import type { MemoryShortfall } from '@incus/drivers/instance/guest-reports.js';
 import { watchesGuests } from '@incus/drivers/instance/capabilities/guest-watching.js';
-import { clock } from '../../clock.js';
-import { Log } from '../../log.js';
-import { StoreOf } from '../../store.port.js';
-import { WarningsService } from '../../warnings/warnings.service.js';
+import { clock } from '../../core/clock.js';
+import { Log } from '../../core/log.js';
+import { StoreOf } from '../../core/store.port.js';
+import { WarningsService } from '../../core/warnings/warnings.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 

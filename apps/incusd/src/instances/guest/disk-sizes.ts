@@ -10,12 +10,12 @@ import { watchesGuests } from '@incus/drivers/instance/capabilities/guest-watchi
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { diskBytesIn, diskBytesOf, requireDisk, ROUNDING_BYTES } from '@incus/drivers/disk/disk-file.js';
 import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
-import { Log } from '../../log.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { Log } from '../../core/log.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import type { AttachedDisks } from '../../storage/core/attached-disks.port.js';
 import { reconcileDiskSize } from '../../storage/core/disk-size-setting.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { setDeviceOption } from '../devices/device-override.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { rootDisk } from '../core/device-selectors.js';

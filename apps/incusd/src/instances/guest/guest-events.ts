@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { Event } from '@incus/api/server/event.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { clock } from '../../clock.js';
+import { clock } from '../../core/clock.js';
 import { hasGuestApi } from '../core/security-keys.js';
 import { VM_HARDWARE_KEY } from '@incus/api/instances/vm-hardware.js';
 import { shareTag } from '@incus/drivers/instance/qemu/options/qemu-names.js';

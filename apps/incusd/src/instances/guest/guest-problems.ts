@@ -7,17 +7,17 @@ import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { GuestProblem } from '@incus/drivers/instance/guest-reports.js';
 import { watchesGuests } from '@incus/drivers/instance/capabilities/guest-watching.js';
 import { appendFile } from '@incus/drivers/host/lanes/files.js';
-import { clock } from '../../clock.js';
-import { type EventHub, EventHubOf } from '../../events/event-hub.js';
-import { Log } from '../../log.js';
-import { StoreOf } from '../../store.port.js';
-import { WarningsService } from '../../warnings/warnings.service.js';
+import { clock } from '../../core/clock.js';
+import { type EventHub, EventHubOf } from '../../core/events/event-hub.js';
+import { Log } from '../../core/log.js';
+import { StoreOf } from '../../core/store.port.js';
+import { WarningsService } from '../../core/warnings/warnings.service.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { devicesOfType } from '../core/device-selectors.js';
 import { driverRef } from '../core/driver-ref.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 
 /** Between two attempts to resume a VM whose storage failed, in milliseconds. */
 const RESUME_MS = 5_000;

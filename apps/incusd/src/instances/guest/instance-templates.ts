@@ -4,7 +4,7 @@ import { applyTemplates, renderForAgent, type TemplateSubject, type TemplateTrig
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { isOutOfSpace } from '@incus/drivers/host/files/no-space.js';
-import { Log } from '../../log.js';
+import { Log } from '../../core/log.js';
 import { isPrivileged } from '../core/security-keys.js';
 
 const TRIGGERS: readonly TemplateTrigger[] = ['create', 'copy', 'rename'];

@@ -5,10 +5,10 @@ import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/in
 import type { Store } from '@incus/db/store/store.js';
 import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { DeviceMatch, DiskLoss } from '@incus/drivers/instance/guest-reports.js';
-import { Log } from '../../log.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { StoreOf } from '../../store.port.js';
-import { WarningsService } from '../../warnings/warnings.service.js';
+import { Log } from '../../core/log.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { StoreOf } from '../../core/store.port.js';
+import { WarningsService } from '../../core/warnings/warnings.service.js';
 import { setDeviceOption } from '../devices/device-override.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import type { DeviceEntry } from '../core/device-selectors.js';

@@ -9,7 +9,7 @@ import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js
 import { canKeepState, type StateKeeping } from '@incus/drivers/instance/capabilities/state-keeping.js';
 import { isPresent } from '@incus/drivers/host/files/if-present.js';
 import { rm } from '@incus/drivers/host/lanes/files.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { runningSpec } from '../spec/running-spec.js';
 import { SpecBuilder } from '../spec/spec-builder.js';

@@ -7,7 +7,7 @@ import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { FakeHardware } from '../../../../../test/fixtures/hardware.js';
-import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
+import { type InstanceDrivers, InstanceDriversOf } from '../drivers/instance-drivers.port.js';
 import { Patches } from '../../storage/pools/patches.js';
 
 const GiB = 1024 ** 3;

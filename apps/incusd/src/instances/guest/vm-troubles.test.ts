@@ -10,7 +10,7 @@ import type { GuestProblem } from '@incus/drivers/instance/guest-reports.js';
 import type { GuestWatching } from '@incus/drivers/instance/capabilities/guest-watching.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../../test/fixtures/until.js';
-import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
+import { type InstanceDrivers, InstanceDriversOf } from '../drivers/instance-drivers.port.js';
 import { GuestProblems } from './guest-problems.js';
 import { InstanceAutostart } from '../startup/instance-autostart.js';
 import { LostDisksService } from './lost-disks.service.js';

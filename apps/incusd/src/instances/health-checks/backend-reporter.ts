@@ -3,11 +3,11 @@ import { type BackendRecord, deleteBackend, listBackends, putBackend } from '@in
 import { hasMeshes } from '@incus/db/repositories/networks/mesh.repository.js';
 import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
 import type { Commit, Store, View } from '@incus/db/store/store.js';
-import { Log } from '../../log.js';
-import { Loop } from '../../loop.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { Log } from '../../core/log.js';
+import { Loop } from '../../core/loop.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { portAt } from '../../networks/listeners/mesh-targets.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { HealthMonitor } from './health-monitor.js';
 

@@ -1,6 +1,6 @@
 import type { HealthCheck } from '@incus/api/instances/health-check.js';
-import { clock } from '../../clock.js';
-import type { WorkScheduler } from '../../operations/work-scheduler.js';
+import { clock } from '../../core/clock.js';
+import type { WorkScheduler } from '../../core/operations/work-scheduler.js';
 import { type ProbedGuest, probeFailure, type ProbeResult, runProbes } from './probes.js';
 
 /** With its 32 slots, one project can run 64 checks a second. */

@@ -6,8 +6,8 @@ import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../../test/fixtures/until.js';
-import { type EventHub, EventHubOf } from '../../events/event-hub.js';
-import { ServerMetrics } from '../../metrics/server-metrics.js';
+import { type EventHub, EventHubOf } from '../../core/events/event-hub.js';
+import { ServerMetrics } from '../../monitoring/metrics/server-metrics.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { StartRetries } from '../lifecycle/start-retries.js';
 

@@ -6,11 +6,11 @@ import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/in
 import type { Store } from '@incus/db/store/store.js';
 import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import { isHeldByWorkflow } from '@incus/db/repositories/workflows/workflows.repository.js';
-import { clock } from '../../clock.js';
-import { type EventHub, EventHubOf } from '../../events/event-hub.js';
-import { Log } from '../../log.js';
-import { WorkScheduler } from '../../operations/work-scheduler.js';
-import { StoreOf } from '../../store.port.js';
+import { clock } from '../../core/clock.js';
+import { type EventHub, EventHubOf } from '../../core/events/event-hub.js';
+import { Log } from '../../core/log.js';
+import { WorkScheduler } from '../../core/operations/work-scheduler.js';
+import { StoreOf } from '../../core/store.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { type Activity, InstanceRuntime } from '../core/instance-runtime.js';
 import { SpecBuilder } from '../spec/spec-builder.js';

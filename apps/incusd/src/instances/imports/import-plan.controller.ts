@@ -1,9 +1,9 @@
 import { Controller, Inject, Post } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
-import type { Caller } from '../../access/caller.js';
-import { type Reply, sync } from '../../http/reply.js';
-import { CallerOf, HttpRequest } from '../../http/request.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, HttpRequest } from '../../core/http/request.js';
 import { GuestImportService } from './guest-import.service.js';
 import { bodyOf, importOptionsOf } from './import-request.js';
 

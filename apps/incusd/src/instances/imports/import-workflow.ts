@@ -4,13 +4,13 @@ import { findVolumeById } from '@incus/db/repositories/storage/storage-volume-ro
 import { customVolumeUsers } from '@incus/db/repositories/storage/volume-users.js';
 import type { HeldObject } from '@incus/db/repositories/workflows/workflow-record.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import { StorageVolumesService } from '../../storage/custom-volumes/storage-volumes.service.js';
-import { StoreOf } from '../../store.port.js';
-import type { Workflow, WorkflowKind } from '../../workflows/workflow-kind.js';
-import { Workflows } from '../../workflows/workflows.js';
+import { StoreOf } from '../../core/store.port.js';
+import type { Workflow, WorkflowKind } from '../../core/workflows/workflow-kind.js';
+import { Workflows } from '../../core/workflows/workflows.js';
 import { InstanceDeleteService } from '../update/instance-delete.service.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 
 /** @param onCreated Takes each instance, followed by the volumes that are not deleted with it. */
 type Import = (onCreated: (objects: readonly HeldObject[]) => Promise<void>) => Promise<void>;

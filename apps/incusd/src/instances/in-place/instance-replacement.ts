@@ -5,7 +5,7 @@ import { type InstanceRecord, setInstanceStateful } from '@incus/db/repositories
 import type { Tx } from '@incus/db/store/store.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import { type NewContent, VolumeReplacements } from '../../storage/volume-exports/volume-replacements.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';

@@ -6,10 +6,10 @@ import { expand, findInstanceById, type InstanceRecord } from '@incus/db/reposit
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
-import type { Caller } from '../../access/caller.js';
-import { demandReferences } from '../../access/referenced-objects.js';
+import type { Caller } from '../../core/access/caller.js';
+import { demandReferences } from '../../core/access/referenced-objects.js';
 import { ForeignObjects } from '../../storage/core/foreign-objects.port.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { ConfigChecks } from '../admission/config-checks.js';
 import { refuseVolatile } from '../admission/guarded-volatile.js';
 import { admit, layered } from '../admission/instance-admission.js';

@@ -5,10 +5,10 @@ import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/in
 import type { Store, View } from '@incus/db/store/store.js';
 import { hasApplicationRecords } from '@incus/drivers/instance/capabilities/application-records.js';
 import type { StopTarget } from '@incus/drivers/instance/driver.js';
-import { clock } from '../../clock.js';
-import { Log } from '../../log.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { clock } from '../../core/clock.js';
+import { Log } from '../../core/log.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { driverRef } from '../core/driver-ref.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { isStartProtected } from '../core/security-keys.js';

@@ -9,7 +9,7 @@ import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import type { FakeNetworkDriver } from '@incus/drivers/network/fake/fake.driver.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../../networks/network-drivers.port.js';
-import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
+import { type InstanceDrivers, InstanceDriversOf } from '../drivers/instance-drivers.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 
 /** Changes that fail at their last step, the database transaction, must be undone. */

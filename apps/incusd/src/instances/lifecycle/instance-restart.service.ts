@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import type { Caller } from '../../access/caller.js';
-import { OperationsService } from '../../operations/operations.service.js';
+import type { Caller } from '../../core/access/caller.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { refuseProtectedStart } from '../core/security-keys.js';
 import { InstanceStartService } from './instance-start.service.js';

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { refuseProtectedStart } from '../core/security-keys.js';
 import { GuestProblems } from '../guest/guest-problems.js';

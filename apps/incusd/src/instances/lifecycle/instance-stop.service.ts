@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { GuestProblems } from '../guest/guest-problems.js';
 import { SavedMemory } from '../guest/saved-state.js';

@@ -6,8 +6,8 @@ import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../../test/fixtures/until.js';
-import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
-import { OperationsService } from '../../operations/operations.service.js';
+import { type InstanceDrivers, InstanceDriversOf } from '../drivers/instance-drivers.port.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
 import { GuestDiscovery } from '../startup/guest-discovery.js';
 import { InstanceAutostart } from '../startup/instance-autostart.js';
 

@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import type { Caller } from '../../access/caller.js';
-import { Log } from '../../log.js';
+import type { Caller } from '../../core/access/caller.js';
+import { Log } from '../../core/log.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { InstancePowerService } from './instance-power.service.js';

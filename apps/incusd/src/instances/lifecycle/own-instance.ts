@@ -1,8 +1,8 @@
 import { notFound } from '@incus/base/fault.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { instanceMoved } from '../../member/instance-moved.js';
-import type { ThisMember } from '../../member/this-member.js';
+import { instanceMoved } from '../../core/member/instance-moved.js';
+import type { ThisMember } from '../../core/member/this-member.js';
 
 /**
  * Reads an instance again by its ID: it may have been renamed, changed or moved while a request waited for the lock.

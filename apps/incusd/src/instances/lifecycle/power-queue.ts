@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { clock } from '../../clock.js';
-import { Log } from '../../log.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { clock } from '../../core/clock.js';
+import { Log } from '../../core/log.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { type Activity, InstanceRuntime } from '../core/instance-runtime.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { ownInstance } from './own-instance.js';

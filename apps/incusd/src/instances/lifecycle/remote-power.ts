@@ -4,9 +4,9 @@ import { messageOf, notFound } from '@incus/base/fault.js';
 import type { InstanceAction, InstanceStatePut } from '@incus/api/instances/instance-state.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { type Caller, link } from '../../access/caller.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { RemoteInstances } from '../listing/remote-instances.service.js';
 import { actionOf } from './power-actions.js';
 

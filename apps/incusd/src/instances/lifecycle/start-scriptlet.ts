@@ -6,8 +6,8 @@ import type { ConfigSection, StageListener, StartingVm, StartStage } from '@incu
 import { ScriptError } from '@incus/scheduler/starlark/script-error.js';
 import { Scriptlet } from '@incus/scheduler/starlark/scriptlet.js';
 import { fromData, type HostCall, quoted, textOf, toData, type Value } from '@incus/scheduler/starlark/values.js';
-import { Log } from '../../log.js';
-import { StoreOf } from '../../store.port.js';
+import { Log } from '../../core/log.js';
+import { StoreOf } from '../../core/store.port.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { CHANGES, COMMANDS, FUNCTION, FUNCTIONS, KEY, LOGS, NVRAM_READS, NVRAM_WRITES } from '../admission/start-scriptlet-check.js';
 import { ScriptletNvram } from './scriptlet-nvram.js';

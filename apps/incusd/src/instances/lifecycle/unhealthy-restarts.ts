@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { clock } from '../../clock.js';
-import { OperationsService } from '../../operations/operations.service.js';
+import { clock } from '../../core/clock.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
 import { resourcesOf } from '../core/instance-resources.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { isStartProtected } from '../core/security-keys.js';

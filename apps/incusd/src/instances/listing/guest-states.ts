@@ -3,7 +3,7 @@ import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { ZERO_TIME } from '@incus/api/values/envelope.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
-import { Log } from '../../log.js';
+import { Log } from '../../core/log.js';
 import { NicAttachments } from '../../networks/nics/nic-attachments.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { withLeasedAddresses } from '../devices/nic/leased-addresses.js';

@@ -7,7 +7,7 @@ import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { HealthMonitor } from '../health-checks/health-monitor.js';
 import { GuestProblems } from '../guest/guest-problems.js';
-import { disksOf, silenceOf } from '../../stalls.js';
+import { disksOf, silenceOf } from '../../core/stalls.js';
 import { GuestStates } from './guest-states.js';
 
 /** `GET /1.0/instances/{name}/state`. */

@@ -1,9 +1,9 @@
 import { Controller, Get, Inject } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import type { Caller } from '../../access/caller.js';
-import { compressedSync } from '../../http/compressed-reply.js';
-import type { Reply } from '../../http/reply.js';
-import { CallerOf, HttpRequest, QueryOf, refuseProjectOfAll } from '../../http/request.js';
+import type { Caller } from '../../core/access/caller.js';
+import { compressedSync } from '../../core/http/compressed-reply.js';
+import type { Reply } from '../../core/http/reply.js';
+import { CallerOf, HttpRequest, QueryOf, refuseProjectOfAll } from '../../core/http/request.js';
 import { InstanceSummaries } from './instance-summaries.service.js';
 
 @Controller('1.0/x-instances')

@@ -21,14 +21,14 @@ import {
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { PolledList } from '@incus/db/store/remembered.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type Caller, link } from '../../access/caller.js';
-import { sees } from '../../access/rights.js';
-import { seesSecretsOf, visibleInstance, visibleSnapshot } from '../../access/secret-keys.js';
-import { StoreOf } from '../../store.port.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { sees } from '../../core/access/rights.js';
+import { seesSecretsOf, visibleInstance, visibleSnapshot } from '../../core/access/secret-keys.js';
+import { StoreOf } from '../../core/store.port.js';
 import { renderBackup } from './backup-render.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstanceStateService } from './instance-state.service.js';
-import type { RemoteInstance } from '../../member/internal-calls.js';
+import type { RemoteInstance } from '../../core/member/internal-calls.js';
 import { RemoteInstances } from './remote-instances.service.js';
 import { renderSnapshot } from './snapshot-render.js';
 

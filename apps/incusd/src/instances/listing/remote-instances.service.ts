@@ -1,10 +1,10 @@
 import { Injectable } from '@nestjs/common';
 import { StatusCode, STATUS_NAMES } from '@incus/api/values/envelope.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import type { RemoteInstance, RequestOf } from '../../member/internal-calls.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { Log } from '../../log.js';
+import type { RemoteInstance, RequestOf } from '../../core/member/internal-calls.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { Log } from '../../core/log.js';
 
 /** How long a list waits for a hung member. */
 const BUDGET_MS = 4_000;

@@ -5,8 +5,8 @@ import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js
 import type { InstanceSnapshotRecord } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { expand, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { AnnouncedEvent } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
+import type { Caller } from '../../core/access/caller.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
 
 /** The size that Incus shows when it is unknown. */
 const UNKNOWN_SIZE = -1;

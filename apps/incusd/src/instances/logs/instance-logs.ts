@@ -8,12 +8,12 @@ import type { Store } from '@incus/db/store/store.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { removeRecording } from '@incus/drivers/instance/recorded-output.js';
 import { readdir, rename, rm, stat } from '@incus/drivers/host/lanes/files.js';
-import { Settings } from '../../config/settings.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
-import { clock } from '../../clock.js';
-import { StoreOf } from '../../store.port.js';
+import { Settings } from '../../core/config/settings.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
+import { clock } from '../../core/clock.js';
+import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { instanceKey } from '../../access/qualified-names.js';
+import { instanceKey } from '../../core/access/qualified-names.js';
 import { driverRef } from '../core/driver-ref.js';
 
 /** Which of the driver's files are shown. */

@@ -5,8 +5,8 @@ import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { hasApplicationRecords, type OutputRange } from '@incus/drivers/instance/capabilities/application-records.js';
-import { Log } from '../../log.js';
-import { aligned, Loop } from '../../loop.js';
+import { Log } from '../../core/log.js';
+import { aligned, Loop } from '../../core/loop.js';
 import { driverRef } from '../core/driver-ref.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { pino } from 'pino';
-import type { Settings } from '../../config/settings.js';
+import type { Settings } from '../../core/config/settings.js';
 import { LOG_BYTES_MAX, LogTrimmer, TRIM_NOTICE } from './log-trimmer.js';
 
 test('a long log keeps its last lines, and its writer continues; the log of the daemon stays whole', async () => {

@@ -4,9 +4,9 @@ import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { OUTPUT_DIRECTORY } from '@incus/drivers/instance/lxc/output-log.js';
 import { isPresent, open, readdir, stat } from '@incus/drivers/host/lanes/files.js';
 import { run } from '@incus/drivers/host/programs/process.js';
-import { Settings } from '../../config/settings.js';
-import { Log } from '../../log.js';
-import { Loop } from '../../loop.js';
+import { Settings } from '../../core/config/settings.js';
+import { Log } from '../../core/log.js';
+import { Loop } from '../../core/loop.js';
 import { InstanceLogs } from './instance-logs.js';
 
 export const LOG_BYTES_MAX = 4 * 1024 ** 2;

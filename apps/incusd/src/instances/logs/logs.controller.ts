@@ -1,10 +1,10 @@
 import { Controller, Delete, Get, Inject } from '@nestjs/common';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { type Caller, link } from '../../access/caller.js';
-import { type EventHub, EventHubOf, lifecycleEvent } from '../../events/event-hub.js';
-import { type Reply, sync } from '../../http/reply.js';
-import { CallerOf, PathName } from '../../http/request.js';
-import { fileReply } from '../../http/file-reply.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { type EventHub, EventHubOf, lifecycleEvent } from '../../core/events/event-hub.js';
+import { type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, PathName } from '../../core/http/request.js';
+import { fileReply } from '../../core/http/file-reply.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { InstanceLogs } from './instance-logs.js';
 

@@ -1,4 +1,4 @@
-import type { Participant } from '../../changes/participant.js';
+import type { Participant } from '../../core/changes/participant.js';
 import type { InstanceLogs } from './instance-logs.js';
 
 /** The directory with an instance's logs and recorded output, which has the instance's name. */

@@ -1,9 +1,9 @@
 import { Controller, Get, Inject } from '@nestjs/common';
 import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
-import type { Caller } from '../../access/caller.js';
-import { type Reply, sync } from '../../http/reply.js';
-import { CallerOf, PathName, QueryOf } from '../../http/request.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, PathName, QueryOf } from '../../core/http/request.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { InstanceOutputs } from './instance-outputs.js';
 

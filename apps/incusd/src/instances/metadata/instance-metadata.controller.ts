@@ -3,10 +3,10 @@ import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
 import type { ImageMetadata } from '@incus/api/images/image-metadata.js';
 import { ImageMetadataPatchSchema, ImageMetadataSchema } from '@incus/api/images/image-metadata.schema.js';
-import type { Caller } from '../../access/caller.js';
-import { readAll } from '../../http/body.js';
-import { checkIfMatch, raw, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, HttpRequest, Json, PathName, QueryOf } from '../../http/request.js';
+import type { Caller } from '../../core/access/caller.js';
+import { readAll } from '../../core/http/body.js';
+import { checkIfMatch, raw, type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, PathName, QueryOf } from '../../core/http/request.js';
 import { etagOfMetadata, InstanceMetadataService, type ShownMetadata, TEMPLATE_BYTES_MAX } from './instance-metadata.service.js';
 
 @Controller('1.0/instances/:instance/metadata')

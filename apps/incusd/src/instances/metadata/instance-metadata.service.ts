@@ -12,8 +12,8 @@ import type { WrittenMetadata } from '@incus/drivers/documents/metadata-yaml.js'
 import { METADATA_BYTES_MAX } from '@incus/drivers/image/template/templates.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { chmod, lstat, mkdir } from '@incus/drivers/host/lanes/files.js';
-import type { Caller } from '../../access/caller.js';
-import { type EventHub, EventHubOf, lifecycleEvent } from '../../events/event-hub.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type EventHub, EventHubOf, lifecycleEvent } from '../../core/events/event-hub.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstancesService } from '../listing/instances.service.js';

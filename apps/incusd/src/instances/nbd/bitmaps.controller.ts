@@ -1,10 +1,10 @@
 import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
 import type { StorageVolumeBitmapsPost } from '@incus/api/instances/bitmap.js';
 import { StorageVolumeBitmapsPostSchema } from '@incus/api/instances/bitmap.schema.js';
-import { type Caller, link } from '../../access/caller.js';
-import { listReply } from '../../http/list.js';
-import { type Reply, sync } from '../../http/reply.js';
-import { CallerOf, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { listReply } from '../../core/http/list.js';
+import { type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, Json, type ListQuery, ListQueryOf, PathName } from '../../core/http/request.js';
 import { addressOf, type NamedVolume } from '../../storage/core/volume-names.js';
 import { VolumeOfPath } from '../../storage/core/volume-of-path.js';
 import { BitmapsService } from './bitmaps.service.js';

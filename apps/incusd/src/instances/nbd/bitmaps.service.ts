@@ -3,7 +3,7 @@ import type { StorageVolumeBitmap, StorageVolumeBitmapsPost } from '@incus/api/i
 import { quote } from '@incus/api/values/go-text.js';
 import { conflict, type Fault, invalid, notFound } from '@incus/base/fault.js';
 import type { Attachment } from '@incus/db/repositories/storage/volume-attachments.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import type { NamedVolume } from '../../storage/core/volume-names.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstancesService } from '../listing/instances.service.js';

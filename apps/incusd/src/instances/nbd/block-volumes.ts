@@ -7,11 +7,11 @@ import { type Attachment, attachmentsOf, isOfRunning } from '@incus/db/repositor
 import type { Store } from '@incus/db/store/store.js';
 import { hasNbd, type NbdAccess } from '@incus/drivers/instance/capabilities/nbd.js';
 import { requireDisk } from '@incus/drivers/disk/disk-file.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import { findVolume } from '../../storage/custom-volumes/custom-volumes.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { type NamedVolume, refOf } from '../../storage/core/volume-names.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { rootDisk } from '../core/device-selectors.js';
 

@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
 import { type Fault, invalid } from '@incus/base/fault.js';
 import type { NbdServer } from '@incus/drivers/instance/capabilities/nbd.js';
-import type { NbdLock } from '../../changes/nbd-lock.js';
+import type { NbdLock } from '../../core/changes/nbd-lock.js';
 
 export const noSession = (): Fault => invalid('No NBD session is currently active');
 

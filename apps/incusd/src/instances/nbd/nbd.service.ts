@@ -5,13 +5,13 @@ import { conflict, type Fault, invalid, notImplemented } from '@incus/base/fault
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { NbdExport, NbdServer } from '@incus/drivers/instance/capabilities/nbd.js';
-import type { Caller } from '../../access/caller.js';
-import { within } from '../../deadline.js';
-import { Log } from '../../log.js';
+import type { Caller } from '../../core/access/caller.js';
+import { within } from '../../core/deadline.js';
+import { Log } from '../../core/log.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import type { NamedVolume } from '../../storage/core/volume-names.js';
 import { VolumeLocks } from '../../storage/custom-volumes/volume-locks.js';
-import type { NbdLock } from '../../changes/nbd-lock.js';
+import type { NbdLock } from '../../core/changes/nbd-lock.js';
 import { type Activity, InstanceRuntime } from '../core/instance-runtime.js';
 import { attachedDisks } from '../devices/disk/disk-selectors.js';
 import { InstancesService } from '../listing/instances.service.js';

@@ -1,8 +1,8 @@
 import type { Duplex } from 'node:stream';
 import { isTrue } from '@incus/api/values/go-text.js';
-import { clock } from '../../clock.js';
-import { relay } from '../../http/relay.js';
-import type { Upgrade, UpgradeRoute } from '../../http/upgrades.js';
+import { clock } from '../../core/clock.js';
+import { relay } from '../../core/http/relay.js';
+import type { Upgrade, UpgradeRoute } from '../../core/http/upgrades.js';
 import type { NbdService } from './nbd.service.js';
 
 /** In NBD the server speaks first, and stock clients drop bytes that arrive together with the HTTP answer. Incus waits as long. */

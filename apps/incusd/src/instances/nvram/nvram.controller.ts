@@ -8,10 +8,10 @@ import { requireGuid } from '@incus/api/instances/uefi-guids.js';
 import { notFound } from '@incus/base/fault.js';
 import { variableKey } from '@incus/drivers/instance/capabilities/nvram.js';
 import type { UefiVariable } from '@incus/drivers/instance/spec/uefi-variable.js';
-import { type Caller, link } from '../../access/caller.js';
-import { readAll, readJson } from '../../http/body.js';
-import { checkIfMatch, created, raw, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, PathNames } from '../../http/request.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { readAll, readJson } from '../../core/http/body.js';
+import { checkIfMatch, created, raw, type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, PathNames } from '../../core/http/request.js';
 import { wellFormed } from '@incus/drivers/instance/uefi/binary.js';
 import { NvramService } from './nvram.service.js';
 import {

@@ -3,7 +3,7 @@ import { conflict, invalid } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { hasNvram, type Nvram, variableKey } from '@incus/drivers/instance/capabilities/nvram.js';
 import type { UefiVariable } from '@incus/drivers/instance/spec/uefi-variable.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstancesService } from '../listing/instances.service.js';

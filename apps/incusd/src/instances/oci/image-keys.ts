@@ -3,7 +3,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { joinWords, shellWords } from '@incus/base/shell-words.js';
 import { type RuntimeConfig, runtimeConfigOfImage } from '@incus/drivers/image/packing/runtime-config.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
-import type { SourceImage } from '../../images/image-source.port.js';
+import type { SourceImage } from '../images/image-source.port.js';
 import { hasImageCheck, healthCheckKeys, withCheckAsOwnKeys } from './health-check-keys.js';
 
 /**

@@ -17,11 +17,11 @@ import {
 } from '@incus/drivers/instance/capabilities/cpu-features.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
-import { Log } from '../../log.js';
-import type { CpuReport } from '../../member/internal-calls.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { Log } from '../../core/log.js';
+import type { CpuReport } from '../../core/member/internal-calls.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { GROUP_KEY } from '../core/placement-facts.js';
 import { SpecBuilder } from '../spec/spec-builder.js';

@@ -5,8 +5,8 @@ import { insertJoiningNode, type NodeRecord, nodesNow, setNodeState } from '@inc
 import type { VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { ownVersion } from '../../cluster/members/own-version.js';
-import type { CpuReport } from '../../member/internal-calls.js';
-import { ThisMemberOf } from '../../member/this-member.js';
+import type { CpuReport } from '../../core/member/internal-calls.js';
+import { ThisMemberOf } from '../../core/member/this-member.js';
 import { ClusterCpus } from './cluster-cpus.service.js';
 
 const KEY = 'instances.vm.cpu.x86_64';

@@ -5,17 +5,17 @@ import type { Operation as OperationRecord } from '@incus/api/server/operation.j
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import { findNode, type NodeRecord, ownerOfInstance } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { Log } from '../../log.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { Log } from '../../core/log.js';
+import { StoreOf } from '../../core/store.port.js';
 import { withInstanceType } from '../core/instance-types.js';
 import { GROUP_KEY } from '../core/placement-facts.js';
 import { noMemberFault, PlacementPlanner } from './placement-planner.js';
 import { RequestedInstances } from './requested-instances.js';
-import { checkTarget } from '../../member/member-targets.js';
-import { isRoutedHere } from '../../member/witness-routing.js';
+import { checkTarget } from '../../core/member/member-targets.js';
+import { isRoutedHere } from '../../core/member/witness-routing.js';
 
 /** The member for a new instance, and the request to send to it. */
 export interface ChosenPlace {

@@ -5,9 +5,9 @@ import { getNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.r
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { place, suitable } from '@incus/scheduler/placement.js';
-import type { Caller } from '../../access/caller.js';
-import { checkTarget } from '../../member/member-targets.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { checkTarget } from '../../core/member/member-targets.js';
+import { StoreOf } from '../../core/store.port.js';
 import { PlacementFacts } from '../core/placement-facts.js';
 import { layoutFor, movedLabelled, requireMovePlacement } from '../core/placement-rules.js';
 import { requestedProfiles } from '../core/requested-profiles.js';

@@ -1,7 +1,7 @@
 import { Controller, Inject } from '@nestjs/common';
-import { type AnswerTo, Serves } from '../../http/internal-route.js';
-import { sync } from '../../http/reply.js';
-import type { RequestOf } from '../../member/internal-calls.js';
+import { type AnswerTo, Serves } from '../../core/http/internal-route.js';
+import { sync } from '../../core/http/reply.js';
+import type { RequestOf } from '../../core/member/internal-calls.js';
 import { PlacementClaims } from './placement-claims.js';
 
 @Controller()

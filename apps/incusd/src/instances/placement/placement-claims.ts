@@ -3,10 +3,10 @@ import { messageOf } from '@incus/base/fault.js';
 import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { labelledOf, type Located } from '@incus/scheduler/layout.js';
-import { Log } from '../../log.js';
-import type { RequestOf } from '../../member/internal-calls.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { StoreOf } from '../../store.port.js';
+import { Log } from '../../core/log.js';
+import type { RequestOf } from '../../core/member/internal-calls.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { StoreOf } from '../../core/store.port.js';
 import { layoutOf, PLACEMENT_KEYS } from '../core/placement-rules.js';
 
 type Claim = RequestOf<'claimMember'>;

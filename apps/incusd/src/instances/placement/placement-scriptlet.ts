@@ -10,10 +10,10 @@ import type { Store } from '@incus/db/store/store.js';
 import { ScriptError } from '@incus/scheduler/starlark/script-error.js';
 import { Scriptlet } from '@incus/scheduler/starlark/scriptlet.js';
 import { fromData, type HostCall, quoted, textOf, type Value } from '@incus/scheduler/starlark/values.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { Log } from '../../log.js';
-import { StoreOf } from '../../store.port.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { Log } from '../../core/log.js';
+import { StoreOf } from '../../core/store.port.js';
 import { devicesOfType } from '../core/device-selectors.js';
 
 export const SCRIPTLET_KEY = 'instances.placement.scriptlet';

@@ -7,10 +7,10 @@ import { expand, findInstance, type InstanceRecord } from '@incus/db/repositorie
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { labelledOf } from '@incus/scheduler/layout.js';
-import type { Caller } from '../../access/caller.js';
-import { demandInstanceFiles } from '../../access/referenced-objects.js';
-import { ImageSource, isRemote } from '../../images/image-source.port.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { demandInstanceFiles } from '../../core/access/referenced-objects.js';
+import { ImageSource, isRemote } from '../images/image-source.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { withImageDefaults } from '../core/image-defaults.js';
 import { layoutFor } from '../core/placement-rules.js';
 import { requestedProfiles } from '../core/requested-profiles.js';

@@ -1,6 +1,6 @@
 import { Controller, Inject } from '@nestjs/common';
-import { type AnswerTo, Serves } from '../../http/internal-route.js';
-import { sync } from '../../http/reply.js';
+import { type AnswerTo, Serves } from '../../core/http/internal-route.js';
+import { sync } from '../../core/http/reply.js';
 import { HostPorts } from './host-ports.service.js';
 
 @Controller()

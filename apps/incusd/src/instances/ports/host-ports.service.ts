@@ -2,10 +2,10 @@ import { Injectable } from '@nestjs/common';
 import type { Store } from '@incus/db/store/store.js';
 import { listeningSockets } from '@incus/drivers/host/network/listening-sockets.js';
 import { contains, networkOf, parseIp, parseSubnet } from '@incus/drivers/network/addresses/ip-address.js';
-import type { HostPort } from '../../member/host-port.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import type { HostPort } from '../../core/member/host-port.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { addressesBesideDns, DNS_PORT, isWildcard, networksWithDns } from '../devices/proxy/listen-addresses.js';
 
 const ANSWER_MS = 10_000;

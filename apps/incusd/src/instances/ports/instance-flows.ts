@@ -14,7 +14,7 @@ import type { Flow } from '@incus/drivers/network/other-firewalls/flow.js';
 import { bridgedFlows } from '@incus/drivers/network/other-firewalls/network-flows.js';
 import { isPlainLinkName } from '@incus/drivers/network/other-firewalls/rule-texts.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import { objectName } from '../../access/object-name.js';
+import { objectName } from '../../core/access/object-name.js';
 import type { Need } from '../../networks/watches/blocked-traffic.js';
 import { devicesOfType } from '../core/device-selectors.js';
 import { isWildcard } from '../devices/proxy/listen-addresses.js';

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { isTrueOrEmpty, quote } from '@incus/api/values/go-text.js';
-import { instanceKey } from '../../access/qualified-names.js';
+import { instanceKey } from '../../core/access/qualified-names.js';
 import { publicMessageOf } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -8,13 +8,13 @@ import { applicationFilesOf } from '@incus/drivers/instance/lxc/application-file
 import { lacksFirstLease } from '@incus/drivers/instance/lxc/first-lease.js';
 import { withoutForwards } from '@incus/drivers/network/other-firewalls/flow.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import type { Caller } from '../../access/caller.js';
-import { Settings } from '../../config/settings.js';
+import type { Caller } from '../../core/access/caller.js';
+import { Settings } from '../../core/config/settings.js';
 import { reservationOf } from '../../networks/core/network-nics.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../../networks/network-drivers.port.js';
 import { FirewallsReconciler } from '../../networks/reconcile/firewalls.reconciler.js';
 import { NetworkNeeds } from '../../networks/reconcile/network-needs.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import type { Nic } from './instance-flows.js';
 import { InstanceNeeds } from './instance-needs.js';
 

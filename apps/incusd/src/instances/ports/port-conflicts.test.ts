@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import type { HostPort } from '../../member/host-port.js';
+import type { HostPort } from '../../core/member/host-port.js';
 import { PortConflicts, type PortFacts, type Publisher } from './port-conflicts.js';
 import { publishedPorts, withFreePorts } from '../devices/proxy/published-ports.js';
 

@@ -2,7 +2,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { conflict, type Fault } from '@incus/base/fault.js';
 import { memoized } from '@incus/base/memoized.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import type { HostPort } from '../../member/host-port.js';
+import type { HostPort } from '../../core/member/host-port.js';
 import { isWildcard, listensBesideDns } from '../devices/proxy/listen-addresses.js';
 import {
   isBlockedBy,

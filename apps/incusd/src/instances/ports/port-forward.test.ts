@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { parseHostPort } from '@incus/base/host-port.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import { DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
-import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
+import { type InstanceDrivers, InstanceDriversOf } from '../drivers/instance-drivers.port.js';
 
 const SWITCHED = 'HTTP/1.1 101 Switching Protocols\r\nUpgrade: tcp\r\nConnection: Upgrade\r\n\r\n';
 

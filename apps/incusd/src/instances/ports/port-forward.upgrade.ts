@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { InstancePortForwardPostSchema } from '@incus/api/instances/port-forward.schema.js';
 import { decode } from '@incus/api/values/decode.js';
 import { relayTcp } from '@incus/client/tcp-relay.js';
-import type { UpgradeRoute } from '../../http/upgrades.js';
+import type { UpgradeRoute } from '../../core/http/upgrades.js';
 import type { InstancesService } from '../listing/instances.service.js';
 import type { InstancePorts } from './instance-ports.service.js';
 

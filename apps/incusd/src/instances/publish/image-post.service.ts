@@ -3,15 +3,15 @@ import { invalid } from '@incus/base/fault.js';
 import type { ImagesPost, ImagesPostSource } from '@incus/api/images/image.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { demandInstanceFiles } from '../../access/referenced-objects.js';
-import type { Operation } from '../../operations/operation.js';
-import { OperationsService } from '../../operations/operations.service.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { demandInstanceFiles } from '../../core/access/referenced-objects.js';
+import type { Operation } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
+import { StoreOf } from '../../core/store.port.js';
 import { ImagePublishService } from './image-publish.service.js';
-import { ImageTokens } from '../../images/image-tokens.js';
-import { ImagePullService } from '../../images/remote/image-pull.service.js';
-import { ImageCopyService } from '../../images/image-copy.service.js';
+import { ImageTokens } from '../images/image-tokens.js';
+import { ImagePullService } from '../images/remote/image-pull.service.js';
+import { ImageCopyService } from '../images/image-copy.service.js';
 
 /** `POST /1.0/images` with a JSON body: every way to get an image that is not an upload. */
 @Injectable()

@@ -3,12 +3,12 @@ import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
 import { decode } from '@incus/api/values/decode.js';
 import { ImagesPostSchema } from '@incus/api/images/image.schema.js';
-import { type Caller, requireTrusted } from '../../access/caller.js';
-import { accepted, acceptedElsewhere, type Reply } from '../../http/reply.js';
-import { CallerOf, HttpRequest } from '../../http/request.js';
-import { ImageUploadService } from '../../images/image-upload.service.js';
-import { uploadBodyOf } from '../../images/upload-body.js';
-import { uploadHeaders } from '../../images/upload-headers.js';
+import { type Caller, requireTrusted } from '../../core/access/caller.js';
+import { accepted, acceptedElsewhere, type Reply } from '../../core/http/reply.js';
+import { CallerOf, HttpRequest } from '../../core/http/request.js';
+import { ImageUploadService } from '../images/image-upload.service.js';
+import { uploadBodyOf } from '../images/upload-body.js';
+import { uploadHeaders } from '../images/upload-headers.js';
 import { ImagePostService } from './image-post.service.js';
 import { PublishForwarder } from './publish-forwarder.js';
 

@@ -4,11 +4,11 @@ import { splitSnapshotName } from '@incus/api/values/names.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { ownerOfInstance } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
-import { isRoutedHere } from '../../member/witness-routing.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
+import { isRoutedHere } from '../../core/member/witness-routing.js';
 
 const OF_INSTANCES: readonly string[] = ['container', 'instance', 'virtual-machine', 'snapshot'];
 

@@ -1,7 +1,7 @@
 import { Controller, Get, Inject } from '@nestjs/common';
-import type { Caller } from '../../access/caller.js';
-import { type Reply, sync } from '../../http/reply.js';
-import { CallerOf, QueryOf } from '../../http/request.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, QueryOf } from '../../core/http/request.js';
 import { ImageUpdates } from './image-updates.service.js';
 
 @Controller('1.0/x-image-updates')

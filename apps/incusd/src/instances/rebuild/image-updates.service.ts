@@ -7,10 +7,10 @@ import { architectureId, architectureOf, architectureOfNode, supportedArchitectu
 import { findImage } from '@incus/db/repositories/images/images.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { RemoteServers } from '../../images/remote/remote-servers.js';
-import { withStoredLogin } from '../../images/remote/stored-login.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { RemoteServers } from '../images/remote/remote-servers.js';
+import { withStoredLogin } from '../images/remote/stored-login.js';
+import { StoreOf } from '../../core/store.port.js';
 import { InstanceSummaries } from '../listing/instance-summaries.service.js';
 
 /** For the whole request: a person waits for a table. */

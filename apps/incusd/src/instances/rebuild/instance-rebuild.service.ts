@@ -3,10 +3,10 @@ import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import type { InstanceRebuildPost } from '@incus/api/instances/instance.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
-import type { Caller } from '../../access/caller.js';
-import { ImageSource, isRemote, type SourceImage } from '../../images/image-source.port.js';
-import type { Operation } from '../../operations/operation.js';
-import { OperationsService } from '../../operations/operations.service.js';
+import type { Caller } from '../../core/access/caller.js';
+import { ImageSource, isRemote, type SourceImage } from '../images/image-source.port.js';
+import type { Operation } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
 import { requireImageDisks } from '../create/image-disks.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { ociImageKeys } from '../oci/image-keys.js';
@@ -15,7 +15,7 @@ import { RebuildPlanner } from './rebuild-planner.js';
 import { RebuildWriter } from './rebuild-writer.js';
 import { RunningRebuild } from './running-rebuild.js';
 import { resourcesOf } from '../core/instance-resources.js';
-import { withRestart } from '../../changes/participant.js';
+import { withRestart } from '../../core/changes/participant.js';
 import { refuseProtectedStart } from '../core/security-keys.js';
 
 interface Rebuild {

@@ -5,14 +5,14 @@ import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { eventOf } from '../core/instance-events.js';
 import type { RebuildPlan } from './rebuild-planner.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
-import { effect } from '../../changes/participant.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
+import { effect } from '../../core/changes/participant.js';
 import { InstanceVolumeTransfers } from '../../storage/instance-volumes/instance-volume-transfers.port.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 

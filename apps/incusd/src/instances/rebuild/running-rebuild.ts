@@ -5,8 +5,8 @@ import { findInstanceById, type InstanceRecord, updateInstance } from '@incus/db
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
-import type { Caller } from '../../access/caller.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { StoreOf } from '../../core/store.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { refuseProtectedStart } from '../core/security-keys.js';
 import { Trial } from '../core/trial.js';
@@ -15,7 +15,7 @@ import { configChanges } from '../spec/volatile-keys.js';
 import type { RebuildPlan } from './rebuild-planner.js';
 import { RebuildWriter } from './rebuild-writer.js';
 import { TrialRuns } from './trial-runs.js';
-import { ChangeRunner, isUnknownOutcome } from '../../changes/change-runner.js';
+import { ChangeRunner, isUnknownOutcome } from '../../core/changes/change-runner.js';
 
 const GENERATION = 'volatile.uuid.generation';
 

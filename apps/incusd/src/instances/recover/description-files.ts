@@ -6,7 +6,7 @@ import { DESCRIPTION_BYTES_MAX, type ReadConfig } from '@incus/drivers/documents
 import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import { constants, open, stat } from '@incus/drivers/host/lanes/files.js';
 import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
-import { clock } from '../../clock.js';
+import { clock } from '../../core/clock.js';
 import type { UsablePool } from '../../storage/core/usable-pool.js';
 import { DESCRIPTION_FILE } from '../exports/description-writer.js';
 import type { UnlistedSnapshot } from './reconciled-description.js';

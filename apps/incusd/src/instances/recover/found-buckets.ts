@@ -8,9 +8,9 @@ import type { StorageBucketKey } from '@incus/api/storage/storage-bucket.js';
 import type { Tx, View } from '@incus/db/store/store.js';
 import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
 import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
-import type { Caller } from '../../access/caller.js';
-import { bucketNameError } from '../../buckets/core/bucket-checks.js';
-import { bucketEvent } from '../../buckets/core/bucket-names.js';
+import type { Caller } from '../../core/access/caller.js';
+import { bucketNameError } from '../../storage/buckets/core/bucket-checks.js';
+import { bucketEvent } from '../../storage/buckets/core/bucket-names.js';
 import { hasBucketTables } from '@incus/db/repositories/storage/storage-bucket-rows.js';
 
 export interface FoundBucket {

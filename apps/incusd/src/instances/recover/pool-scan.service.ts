@@ -21,20 +21,20 @@ import { holdsDisk } from '@incus/drivers/disk/disk-file.js';
 import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
 import { checkLayout } from '@incus/drivers/storage/layout/layout-check.js';
 import { lstat, rmdir } from '@incus/drivers/host/lanes/files.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { capabilitiesOf, type UsablePool } from '../../storage/core/usable-pool.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from '../../storage/pools/storage-drivers.js';
 import { ownerOf } from '../../storage/core/volume-names.js';
-import { StoreOf } from '../../store.port.js';
-import { Log } from '../../log.js';
+import { StoreOf } from '../../core/store.port.js';
+import { Log } from '../../core/log.js';
 import { knownConfig } from '../../storage/core/known-config.js';
 import { inspectSnapshot, readDescription } from './description-files.js';
 import { type Reconciled, reconcileDescription, type UnlistedSnapshot } from './reconciled-description.js';
 import type { RecoverPool } from './recover.schema.js';
 import { type FoundBucket, unknownBucket } from './found-buckets.js';
-import { Journal } from '../../changes/journal.js';
-import { placeOf } from '../../changes/records.js';
+import { Journal } from '../../core/changes/journal.js';
+import { placeOf } from '../../core/changes/records.js';
 
 /** A volume that the database does not know. */
 export interface FoundInstance extends Reconciled {

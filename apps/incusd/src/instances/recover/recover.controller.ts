@@ -1,9 +1,9 @@
 import { Controller, Inject, Post } from '@nestjs/common';
-import type { Caller } from '../../access/caller.js';
-import { demand } from '../../access/authorizer.js';
-import { SERVER } from '../../access/entitlements.js';
-import { type Reply, sync } from '../../http/reply.js';
-import { CallerOf, Json } from '../../http/request.js';
+import type { Caller } from '../../core/access/caller.js';
+import { demand } from '../../core/access/authorizer.js';
+import { SERVER } from '../../core/access/entitlements.js';
+import { type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, Json } from '../../core/http/request.js';
 import { type RecoverPost, RecoverPostSchema } from './recover.schema.js';
 import { RecoverService } from './recover.service.js';
 

@@ -7,10 +7,10 @@ import { profileExists } from '@incus/db/repositories/projects/profiles.reposito
 import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { Log } from '../../log.js';
+import type { Caller } from '../../core/access/caller.js';
+import { Log } from '../../core/log.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { PoolScan, type ScannedPool } from './pool-scan.service.js';
 import { RecoveredInstances } from './recovered-instances.js';
 import type { Recovered } from './recovered-rows.js';

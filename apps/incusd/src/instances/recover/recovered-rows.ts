@@ -6,7 +6,7 @@ import { insertVolumeSnapshot } from '@incus/db/repositories/storage/storage-vol
 import { getStorageVolume, insertStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Tx } from '@incus/db/store/store.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import { knownConfig } from '../../storage/core/known-config.js';
 import { withRootDisk } from '../exports/restore-plan.js';
 import { eventOf } from '../core/instance-events.js';

@@ -12,20 +12,20 @@ import { insertVolumeSnapshot } from '@incus/db/repositories/storage/storage-vol
 import { getStorageVolume, insertStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
-import type { Caller } from '../../access/caller.js';
-import { clock } from '../../clock.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
+import type { Caller } from '../../core/access/caller.js';
+import { clock } from '../../core/clock.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
 import { volumeEvent } from '../../storage/custom-volumes/custom-volumes.js';
 import { refOf } from '../../storage/core/volume-names.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { withRootDisk } from '../exports/restore-plan.js';
 import { ConfigChecks } from '../admission/config-checks.js';
 import type { FoundInstance, FoundVolume, ScannedPool } from './pool-scan.service.js';
 import { insertRecovered, type Recovered } from './recovered-rows.js';
 import { admit, layered } from '../admission/instance-admission.js';
 import { type Found, volumesOf, textOf, keyOf } from './found-volumes.js';
-import { adminKey } from '../../buckets/core/bucket-checks.js';
+import { adminKey } from '../../storage/buckets/core/bucket-checks.js';
 import { HostPaths } from '../devices/host-paths.js';
 import { insertFoundBucket } from './found-buckets.js';
 

@@ -12,9 +12,9 @@ import {
 } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { instanceOwner } from '../../storage/core/owner-key.js';
 import type {
   ExpiringSnapshot,
@@ -31,7 +31,7 @@ import { snapshotEvent } from '../listing/snapshot-render.js';
 import { Undo } from '@incus/base/undo.js';
 import { dependentDisks } from '@incus/api/devices/devices.js';
 import { instancesWithKey } from '@incus/db/repositories/instances/member-instances.js';
-import type { JournalRecord } from '../../changes/records.js';
+import type { JournalRecord } from '../../core/changes/records.js';
 import type { InstanceVolume } from '../../storage/instance-volumes/instance-volumes.port.js';
 
 /** The parts of a snapshot that are specific to instances. */

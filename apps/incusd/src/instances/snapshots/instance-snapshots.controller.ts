@@ -7,10 +7,10 @@ import {
   InstanceSnapshotPutPatchSchema,
   InstanceSnapshotsPostSchema,
 } from '@incus/api/instances/instance-snapshot.schema.js';
-import type { Caller } from '../../access/caller.js';
-import { filtered } from '../../http/list.js';
-import { accepted, checkIfMatch, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
+import type { Caller } from '../../core/access/caller.js';
+import { filtered } from '../../core/http/list.js';
+import { accepted, checkIfMatch, type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../core/http/request.js';
 import { MigrationSourceService } from '../migration/server/migration-source.service.js';
 import { InstanceSnapshotsService } from './instance-snapshots.service.js';
 import { etagOfSnapshot } from '../listing/snapshot-render.js';

@@ -13,18 +13,18 @@ import {
 } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type Caller, link } from '../../access/caller.js';
-import { requireRights } from '../../access/commit-rights.js';
-import type { Operation, OperationShown } from '../../operations/operation.js';
-import { OperationsService } from '../../operations/operations.service.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { requireRights } from '../../core/access/commit-rights.js';
+import type { Operation, OperationShown } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { requireAllowed } from '../../storage/core/restrictions.js';
 import { Snapshots } from '../../storage/snapshots/snapshots.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { InstanceSnapshotKind } from './instance-snapshot-kind.js';
 import { renderSnapshot } from '../listing/snapshot-render.js';
-import { visibleInstance, visibleSnapshot } from '../../access/secret-keys.js';
+import { visibleInstance, visibleSnapshot } from '../../core/access/secret-keys.js';
 
 export interface FoundSnapshot {
   readonly instance: InstanceRecord;

@@ -14,9 +14,9 @@ import {
 import { isNicAddressesKey } from '@incus/db/repositories/networks/nic-addresses.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { demandReferences } from '../../access/referenced-objects.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { demandReferences } from '../../core/access/referenced-objects.js';
+import { StoreOf } from '../../core/store.port.js';
 import { ForeignObjects } from '../../storage/core/foreign-objects.port.js';
 import { ConfigChecks } from '../admission/config-checks.js';
 import { withTrustedVolatile } from '../admission/guarded-volatile.js';

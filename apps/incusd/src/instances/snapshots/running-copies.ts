@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { Fault } from '@incus/base/fault.js';
-import type { Caller } from '../../access/caller.js';
-import { type EventHub, EventHubOf } from '../../events/event-hub.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type EventHub, EventHubOf } from '../../core/events/event-hub.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
-import { type Disk, onStall } from '../../stalls.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
+import { type Disk, onStall } from '../../core/stalls.js';
 
 /** Freezes an instance while its files are copied. */
 @Injectable()

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { refuseProtectedStart } from '../core/security-keys.js';
 import { afterRestart } from '../lifecycle/failed-restart.js';
@@ -11,7 +11,7 @@ import { faultFrom, invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { reportOutdated } from '../devices/device-rules.js';
-import { effect, withRestart } from '../../changes/participant.js';
+import { effect, withRestart } from '../../core/changes/participant.js';
 
 /** Restores an instance from one of its snapshots. */
 @Injectable()

@@ -5,16 +5,16 @@ import { effectiveProject } from '@incus/db/repositories/projects/projects.repos
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import type { Tx } from '@incus/db/store/store.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { DiskSizes } from '../guest/disk-sizes.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { LiveUpdate } from '../update/live-update.service.js';
 import type { RestorePlan } from './restore-planner.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
-import { type Change, effect } from '../../changes/participant.js';
-import type { Step } from '../../changes/step.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
+import { type Change, effect } from '../../core/changes/participant.js';
+import type { Step } from '../../core/changes/step.js';
 
 /**
  * Restores the files, configuration and devices of a stopped instance. The old files are kept until the rows are committed. After a

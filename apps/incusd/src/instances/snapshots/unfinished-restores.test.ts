@@ -4,12 +4,12 @@ import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { Fault } from '@incus/base/fault.js';
 import { until } from '../../../../../test/fixtures/until.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { LatePools } from '../../healing/late-pools.js';
+import { LatePools } from '../../protection/healing/late-pools.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
-import { Journal } from '../../changes/journal.js';
-import { Recovery } from '../../changes/recovery.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
+import { Journal } from '../../core/changes/journal.js';
+import { Recovery } from '../../core/changes/recovery.js';
 
 let slice: DaemonSlice;
 beforeAll(async () => {

@@ -5,7 +5,7 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { IdRange } from '@incus/drivers/instance/spec/id-range.js';
 import type { CommonSpec, InitSpec, InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
-import { instanceKey } from '../../access/qualified-names.js';
+import { instanceKey } from '../../core/access/qualified-names.js';
 import { rootDisk } from '../core/device-selectors.js';
 import { isPrivileged } from '../core/security-keys.js';
 

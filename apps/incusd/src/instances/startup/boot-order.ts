@@ -4,11 +4,11 @@ import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js
 import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import { listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { clock } from '../../clock.js';
-import { within } from '../../deadline.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { WorkScheduler } from '../../operations/work-scheduler.js';
-import { StoreOf } from '../../store.port.js';
+import { clock } from '../../core/clock.js';
+import { within } from '../../core/deadline.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { WorkScheduler } from '../../core/operations/work-scheduler.js';
+import { StoreOf } from '../../core/store.port.js';
 
 /** For so long in total, a shutdown keeps routers and databases running for the restricted projects that stop before them. */
 const TENANT_STOPS_MS = 60_000;

@@ -2,14 +2,14 @@ import { Inject, Injectable } from '@nestjs/common';
 import { atOnce } from '@incus/base/at-once.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
-import { clock } from '../../clock.js';
-import { Log } from '../../log.js';
+import { clock } from '../../core/clock.js';
+import { Log } from '../../core/log.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { driverRef } from '../core/driver-ref.js';
 import { Balloons } from '../guest/balloons.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { GuestEndService } from '../lifecycle/guest-end.service.js';
-import { retrying } from '../../retries.js';
+import { retrying } from '../../core/retries.js';
 
 /** How many instances are probed in parallel. A hung one takes seconds, and must not hold up the others. */
 const FOUND_AT_ONCE = 32;

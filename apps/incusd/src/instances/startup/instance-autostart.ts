@@ -5,19 +5,19 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { DriverFactsService } from '../../drivers/driver-facts.service.js';
-import { Log } from '../../log.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { WarningsService } from '../../warnings/warnings.service.js';
+import { DriverFactsService } from '../drivers/driver-facts.service.js';
+import { Log } from '../../core/log.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { WarningsService } from '../../core/warnings/warnings.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { isStartProtected } from '../core/security-keys.js';
 import { MoveEnds } from '../migration/ends/move-ends.js';
 import { GuestEndService } from '../lifecycle/guest-end.service.js';
 import { MaintenancePower } from '../lifecycle/maintenance-power.service.js';
-import { disksOf, silenceOf, unlessStalled, untilAnswering, untilStalled } from '../../stalls.js';
-import { within } from '../../deadline.js';
+import { disksOf, silenceOf, unlessStalled, untilAnswering, untilStalled } from '../../core/stalls.js';
+import { within } from '../../core/deadline.js';
 import { hostShutdownMs } from '../lifecycle/power-actions.js';
-import { isUnanswered } from '../../member/unanswered.js';
+import { isUnanswered } from '../../core/member/unanswered.js';
 import { BootOrder } from './boot-order.js';
 
 /** Starts this member's instances with the daemon, and stops them with the host, in the order of their priorities. */

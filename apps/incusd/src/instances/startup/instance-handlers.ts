@@ -4,14 +4,14 @@ import { findInstanceSnapshot } from '@incus/db/repositories/instances/instance-
 import { type InstanceRecord, findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { isRootDisk } from '@incus/api/devices/devices.js';
-import { type RecordHandlers, reconciling } from '../../changes/record-handler.js';
-import type { JournalRecord, RootVolume } from '../../changes/records.js';
+import { type RecordHandlers, reconciling } from '../../core/changes/record-handler.js';
+import type { JournalRecord, RootVolume } from '../../core/changes/records.js';
 import { instancePlace } from '../../storage/core/export-place.js';
 import { ExportFiles } from '../../storage/exports/export-files.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { type SnapshotPlaces, snapshotHandler, snapshotRenameHandler } from '../../storage/snapshots/snapshot-handlers.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { volumeAt } from '../core/root-volume.js';
 import { RunningCopies } from '../snapshots/running-copies.js';

@@ -1,13 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { type InstanceRecord, listInstancesOfMember, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { READY_KEY } from '../spec/volatile-keys.js';
 import { DeviceMonitor } from '../update/device-monitor.js';
 import { DriverReports } from './driver-reports.js';
 import { GuestDiscovery } from './guest-discovery.js';
-import { Recovery } from '../../changes/recovery.js';
+import { Recovery } from '../../core/changes/recovery.js';
 import { INSTANCE_RECORDS } from './instance-handlers.js';
 
 /** At the start of the daemon: finishes or undoes what a crash interrupted, and finds the guests that still run. */

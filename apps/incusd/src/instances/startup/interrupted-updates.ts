@@ -1,14 +1,14 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { Log } from '../../log.js';
-import { StoreOf } from '../../store.port.js';
+import { Log } from '../../core/log.js';
+import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstanceStopService, KILL } from '../lifecycle/instance-stop.service.js';
 import { MaintenancePower } from '../lifecycle/maintenance-power.service.js';
 import { GuestDiscovery } from './guest-discovery.js';
 import { wantsAutostart } from './instance-autostart.js';
-import type { JournalRecord } from '../../changes/records.js';
+import type { JournalRecord } from '../../core/changes/records.js';
 
 /** Brings back the old version of instances whose update a crash interrupted. */
 @Injectable()

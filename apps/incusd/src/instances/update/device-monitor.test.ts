@@ -5,7 +5,7 @@ import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { FakeHardware } from '../../../../../test/fixtures/hardware.js';
 import { until } from '../../../../../test/fixtures/until.js';
-import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
+import { type InstanceDrivers, InstanceDriversOf } from '../drivers/instance-drivers.port.js';
 
 let slice: DaemonSlice;
 beforeAll(async () => {

@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { demand } from '../../access/authorizer.js';
-import type { Caller } from '../../access/caller.js';
-import { StoreOf } from '../../store.port.js';
+import { demand } from '../../core/access/authorizer.js';
+import type { Caller } from '../../core/access/caller.js';
+import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { afterRestart } from '../lifecycle/failed-restart.js';
 import { InstanceStartService } from '../lifecycle/instance-start.service.js';

@@ -8,19 +8,19 @@ import { effectiveProject } from '@incus/db/repositories/projects/projects.repos
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { SERVER_KEYS } from '@incus/drivers/network/config/bridge-settings.js';
 import { wantsFilter } from '@incus/drivers/network/firewall/nic-filter.js';
-import { Loop } from '../../loop.js';
-import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../member/apply-failures.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { Log } from '../../log.js';
+import { Loop } from '../../core/loop.js';
+import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../core/member/apply-failures.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { Log } from '../../core/log.js';
 import type { AclEnforcer } from '../../networks/acls/acl-enforcer.js';
 import { devicesOfType } from '../core/device-selectors.js';
 import { LiveUpdate } from './live-update.service.js';
-import { StoreOf } from '../../store.port.js';
-import { WarningsService } from '../../warnings/warnings.service.js';
+import { StoreOf } from '../../core/store.port.js';
+import { WarningsService } from '../../core/warnings/warnings.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { disksOf, untilLate } from '../../stalls.js';
-import { within } from '../../deadline.js';
-import { LOCK_TIMEOUT_MS } from '../../changes/lock-wait.js';
+import { disksOf, untilLate } from '../../core/stalls.js';
+import { within } from '../../core/deadline.js';
+import { LOCK_TIMEOUT_MS } from '../../core/changes/lock-wait.js';
 
 const RETRY_MS = 10_000;
 

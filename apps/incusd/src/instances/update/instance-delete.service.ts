@@ -10,17 +10,17 @@ import {
 } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { ForeignObjects } from '../../storage/core/foreign-objects.port.js';
 import type { EphemeralRemover } from '../core/ephemeral-remover.port.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { rootVolumeOf } from '../core/root-volume.js';
 import { snapshotEvent } from '../listing/snapshot-render.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
-import { effect } from '../../changes/participant.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
+import { effect } from '../../core/changes/participant.js';
 
 /** Deletes a stopped instance with its volume, snapshots, backups and dependent volumes. */
 @Injectable()

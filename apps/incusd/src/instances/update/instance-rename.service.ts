@@ -11,10 +11,10 @@ import {
 } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
-import type { Caller } from '../../access/caller.js';
-import { instanceKey } from '../../access/qualified-names.js';
+import type { Caller } from '../../core/access/caller.js';
+import { instanceKey } from '../../core/access/qualified-names.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { instancePlace } from '../../storage/core/export-place.js';
 import { ExportFiles } from '../../storage/exports/export-files.js';
 import { instanceOwner } from '../../storage/core/owner-key.js';
@@ -22,8 +22,8 @@ import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { rootVolumeOf } from '../core/root-volume.js';
 import { instanceById } from './instance-by-id.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
-import { effect } from '../../changes/participant.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
+import { effect } from '../../core/changes/participant.js';
 import { ForeignObjects } from '../../storage/core/foreign-objects.port.js';
 
 /** Renames a stopped instance with its volume, backups and DNS names. */

@@ -11,9 +11,9 @@ import {
 } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { AnnouncedEvent, Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { demandReferences } from '../../access/referenced-objects.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { demandReferences } from '../../core/access/referenced-objects.js';
+import { StoreOf } from '../../core/store.port.js';
 import { ConfigChecks } from '../admission/config-checks.js';
 import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';

@@ -7,7 +7,7 @@ import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { NO_NIC_RULES } from '@incus/drivers/network/firewall/nic-filter.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { rootDisk } from '../core/device-selectors.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { rootVolumeOf } from '../core/root-volume.js';

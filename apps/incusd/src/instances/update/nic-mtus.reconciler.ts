@@ -11,12 +11,12 @@ import { lowerMtuCommand, setContainerMtu } from '@incus/drivers/instance/nics/g
 import { hostNameOf } from '@incus/drivers/network/links/host-names.js';
 import { linkAttribute } from '@incus/drivers/network/links/link-files.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import { within } from '../../deadline.js';
-import { Loop } from '../../loop.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { within } from '../../core/deadline.js';
+import { Loop } from '../../core/loop.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { NetworksHere } from '../../networks/state/networks-here.js';
-import { StoreOf } from '../../store.port.js';
-import { WarningsService } from '../../warnings/warnings.service.js';
+import { StoreOf } from '../../core/store.port.js';
+import { WarningsService } from '../../core/warnings/warnings.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { boundedOutcome } from '../health-checks/bounded-command.js';
 import { SpecBuilder } from '../spec/spec-builder.js';

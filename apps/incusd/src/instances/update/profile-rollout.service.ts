@@ -7,16 +7,16 @@ import { quote } from '@incus/api/values/go-text.js';
 import { expand, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import type { ProfileContent } from '../../member/internal-calls.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { Log } from '../../log.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import type { ProfileContent } from '../../core/member/internal-calls.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { Log } from '../../core/log.js';
+import { StoreOf } from '../../core/store.port.js';
 import { InstanceUpdateService } from './instance-update.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { disksOf, silenceOf, untilAnswering, untilLate } from '../../stalls.js';
-import { until } from '../../deadline.js';
+import { disksOf, silenceOf, untilAnswering, untilLate } from '../../core/stalls.js';
+import { until } from '../../core/deadline.js';
 
 /** The member that sends the request has committed the change, so this replica receives it soon. */
 const CATCH_UP_MS = 10_000;

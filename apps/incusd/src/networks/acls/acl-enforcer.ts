@@ -1,4 +1,4 @@
-import type { ApplyFailure } from '../../member/apply-failures.js';
+import type { ApplyFailure } from '../../core/member/apply-failures.js';
 
 /** Applies ACLs somewhere else than on networks: the NICs of running instances have their own rules. */
 export interface AclEnforcer {

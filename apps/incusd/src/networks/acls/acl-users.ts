@@ -4,7 +4,7 @@ import { listNicsWithAcls, listNetworks, type NetworkRecord, type NicUser } from
 import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import { DEFAULT_PROJECT, link } from '../../access/caller.js';
+import { DEFAULT_PROJECT, link } from '../../core/access/caller.js';
 
 /** An index of the users of all ACLs. Build it once for any number of lookups. */
 export class AclUsers {

@@ -2,13 +2,13 @@ import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/commo
 import type { FastifyRequest } from 'fastify';
 import type { NetworkAclPost, NetworkAclPut, NetworkAclsPost } from '@incus/api/networks/network-acl.js';
 import { NetworkAclPostSchema, NetworkAclPutSchema, NetworkAclsPostSchema } from '@incus/api/networks/network-acl.schema.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { listReply } from '../../http/list.js';
-import { checkIfMatch, created, raw, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { listReply } from '../../core/http/list.js';
+import { checkIfMatch, created, raw, type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../core/http/request.js';
 import { networkAclEtag, NetworkAclsService } from './network-acls.service.js';
-import { isRoutedHere } from '../../member/witness-routing.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
+import { isRoutedHere } from '../../core/member/witness-routing.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
 
 @Controller('1.0/network-acls')
 export class NetworkAclsController {

@@ -1,5 +1,5 @@
 import { Module } from '@nestjs/common';
-import { PeerReconcilers } from '../../member/peer-reconcilers.js';
+import { PeerReconcilers } from '../../core/member/peer-reconcilers.js';
 import { NetworksModule } from '../networks.module.js';
 import { NetworkAclsController } from './network-acls.controller.js';
 import { NetworkAclsService } from './network-acls.service.js';

@@ -20,12 +20,12 @@ import type { AnnouncedEvent, View } from '@incus/db/store/store.js';
 import { readAclLog } from '@incus/drivers/network/ovn/ovn-acl-log.js';
 import { isAddressSet } from '@incus/drivers/network/firewall/address-set-names.js';
 import { memoized } from '@incus/base/memoized.js';
-import type { Caller } from '../../access/caller.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import type { ApplyFailure } from '../../member/apply-failures.js';
-import { PeerReconcilers } from '../../member/peer-reconcilers.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import type { ApplyFailure } from '../../core/member/apply-failures.js';
+import { PeerReconcilers } from '../../core/member/peer-reconcilers.js';
+import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
+import { StoreOf } from '../../core/store.port.js';
 import { scopeOf } from '../core/network-access.js';
 import { networkEvent } from '../core/network-events.js';
 import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
@@ -34,7 +34,7 @@ import type { AclEnforcer } from './acl-enforcer.js';
 import { aclsNamedBy, AclUsers } from './acl-users.js';
 import { requireAddressSubjects } from '../rules/named-acls.js';
 import { isPeerSubject, peerSubjects } from '../rules/peer-subjects.js';
-import { isRoutedHere } from '../../member/witness-routing.js';
+import { isRoutedHere } from '../../core/member/witness-routing.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
 
 /** Other members have this long to read their logs. */

@@ -19,9 +19,9 @@ import { getProject } from '@incus/db/repositories/projects/projects.repository.
 import type { AnnouncedEvent, View } from '@incus/db/store/store.js';
 import { setsNamedBy } from '@incus/drivers/network/firewall/address-set-names.js';
 import { requireShortLists } from '@incus/api/values/list-limits.js';
-import { type Caller, link } from '../../access/caller.js';
-import { PeerReconcilers } from '../../member/peer-reconcilers.js';
-import { StoreOf } from '../../store.port.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { PeerReconcilers } from '../../core/member/peer-reconcilers.js';
+import { StoreOf } from '../../core/store.port.js';
 import { scopeOf } from '../core/network-access.js';
 import { networkEvent } from '../core/network-events.js';
 import { NetworksReconciler } from '../reconcile/networks.reconciler.js';

@@ -1,5 +1,5 @@
 import { Controller, Get, Inject } from '@nestjs/common';
-import { type Reply, sync } from '../../http/reply.js';
+import { type Reply, sync } from '../../core/http/reply.js';
 import { BgpSpeaker } from './bgp-speaker.js';
 
 /** Shows the prefixes that this member announces, or would announce if BGP were configured. */

@@ -6,14 +6,14 @@ import { listNetworks, type NetworkRecord } from '@incus/db/repositories/network
 import type { Store, View } from '@incus/db/store/store.js';
 import { contains, formatCidr, networkOf, parseCidr, parseIp, parseSubnet } from '@incus/drivers/network/addresses/ip-address.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
-import { StoreOf } from '../../store.port.js';
+import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
+import { StoreOf } from '../../core/store.port.js';
 import { devicesOn } from '../core/network-devices.js';
 import { NetworksHere } from '../state/networks-here.js';
 import { isEvacuated, peersOf } from './bgp-peers.js';
 import { InstanceAddresses } from './instance-addresses.js';
 import { findHolder } from '@incus/db/repositories/networks/floating-holders.repository.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { floats } from '../listeners/listener-checks.js';
 
 /** An address or a network that is reached through this member. */

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { messageOf } from '@incus/base/fault.js';
-import { clock } from '../../clock.js';
+import { clock } from '../../core/clock.js';
 import {
   BgpError,
   type BgpMessage,

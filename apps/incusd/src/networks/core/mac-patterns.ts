@@ -2,7 +2,7 @@ import { findNetworkById } from '@incus/db/repositories/networks/networks.reposi
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 
 const KEY = 'network.hwaddr_pattern';
 

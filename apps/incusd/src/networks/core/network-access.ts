@@ -10,7 +10,7 @@ import {
 } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { isClosedStackNetwork } from '@incus/api/server/stack-networks.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 
 /** The project that a request names, and the project that owns its networks. */
 export interface NetworkScope {

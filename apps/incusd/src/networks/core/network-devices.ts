@@ -3,7 +3,7 @@ import { type InstanceRecord, listInstances } from '@incus/db/repositories/insta
 import { listNicsNaming, type NicRecord } from '@incus/db/repositories/networks/nic-addresses.repository.js';
 import { effectiveProjectOf, listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 
 interface NetworkName {
   readonly project: string;

@@ -1,6 +1,6 @@
 import type { AnnouncedEvent } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
+import type { Caller } from '../../core/access/caller.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
 
 /**
  * Builds a lifecycle event for a network or a related object. As in Incus, the event goes to a project and names the object only by its

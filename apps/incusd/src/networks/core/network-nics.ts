@@ -4,8 +4,8 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import { nicAddressesKey } from '@incus/db/repositories/networks/nic-addresses.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { KnownNic, NicReservation } from '@incus/drivers/network/driver.js';
-import { dnsName, instanceKey } from '../../access/qualified-names.js';
-import { StoreOf } from '../../store.port.js';
+import { dnsName, instanceKey } from '../../core/access/qualified-names.js';
+import { StoreOf } from '../../core/store.port.js';
 import { nicsOn } from './network-devices.js';
 import { withoutPrefix } from '@incus/api/devices/nic-checks.js';
 

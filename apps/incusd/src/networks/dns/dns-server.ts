@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, messageOf } from '@incus/base/fault.js';
-import { clock } from '../../clock.js';
-import { parseListenAddress } from '../../http/listeners.js';
-import { Log } from '../../log.js';
+import { clock } from '../../core/clock.js';
+import { parseListenAddress } from '../../core/http/listeners.js';
+import { Log } from '../../core/log.js';
 import { ZoneAnswers } from './zone-answers.js';
 
 const DNS_PORT = 53;

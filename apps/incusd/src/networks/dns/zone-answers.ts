@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { ZoneRecord } from '@incus/db/repositories/networks/network-zones.repository.js';
 import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
-import { Log } from '../../log.js';
+import { Log } from '../../core/log.js';
 import {
   type DnsQuery,
   MESSAGE_BYTES_MAX,

@@ -6,8 +6,8 @@ import { listNetworks, type NetworkRecord } from '@incus/db/repositories/network
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { reverseName } from '@incus/drivers/network/addresses/ip-address.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
-import { StoreOf } from '../../store.port.js';
+import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
+import { StoreOf } from '../../core/store.port.js';
 import { NetworkNics } from '../core/network-nics.js';
 import { NetworkLeases } from '../leases/network-leases.service.js';
 import { keyOfName } from './dns-names.js';

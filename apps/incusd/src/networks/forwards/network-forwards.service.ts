@@ -18,10 +18,10 @@ import type { ForwardCapabilities } from '@incus/drivers/network/network-type.js
 import type { AddressForward } from '@incus/drivers/network/driver.js';
 import { entryCount, LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/values/list-limits.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import type { Caller } from '../../access/caller.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
+import { StoreOf } from '../../core/store.port.js';
 import { loadNetwork } from '../core/network-access.js';
 import { networkEvent } from '../core/network-events.js';
 import { NetworkRollout } from '../reconcile/network-rollout.js';

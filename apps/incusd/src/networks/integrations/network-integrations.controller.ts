@@ -7,11 +7,11 @@ import {
   NetworkIntegrationPutSchema,
   NetworkIntegrationsPostSchema,
 } from '@incus/api/networks/network-integration.schema.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { listReply } from '../../http/list.js';
-import { mergePatch } from '../../http/patch.js';
-import { checkIfMatch, created, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { listReply } from '../../core/http/list.js';
+import { mergePatch } from '../../core/http/patch.js';
+import { checkIfMatch, created, type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../core/http/request.js';
 import { integrationEtag, NetworkIntegrationsService } from './network-integrations.service.js';
 
 const urlOf = (name: string): string => link(DEFAULT_PROJECT, 'network-integrations', name);

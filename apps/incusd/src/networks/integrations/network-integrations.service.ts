@@ -16,10 +16,10 @@ import { listNetworkPeers } from '@incus/db/repositories/networks/network-peers.
 import { findNetworkById, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import { getProject, type ProjectRecord } from '@incus/db/repositories/projects/projects.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { visibleConfig } from '../../access/secret-keys.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { visibleConfig } from '../../core/access/secret-keys.js';
 import { networkEvent } from '../core/network-events.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { integrationAllowed } from '../core/network-access.js';
 import { checkIntegration, checkIntegrationName, isSecretIntegrationKey } from './integration-checks.js';
 import { transitName, transitOf } from './transit-switches.js';

@@ -1,7 +1,7 @@
 import { Controller, Get, Inject } from '@nestjs/common';
-import type { Caller } from '../../access/caller.js';
-import { type Reply, sync } from '../../http/reply.js';
-import { CallerOf } from '../../http/request.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf } from '../../core/http/request.js';
 import { NetworkAllocationsService } from './network-allocations.service.js';
 
 @Controller('1.0/network-allocations')

@@ -6,10 +6,10 @@ import { listNetworks, type NetworkRecord } from '@incus/db/repositories/network
 import type { Store } from '@incus/db/store/store.js';
 import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import { type Caller, link } from '../../access/caller.js';
-import { sees } from '../../access/rights.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
-import { StoreOf } from '../../store.port.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { sees } from '../../core/access/rights.js';
+import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
+import { StoreOf } from '../../core/store.port.js';
 import { networkAllowed, scopeOf } from '../core/network-access.js';
 import { NetworkLeases } from './network-leases.service.js';
 

@@ -5,13 +5,13 @@ import type { NetworkLease } from '@incus/api/networks/network.js';
 import { listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import type { Caller } from '../../access/caller.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
 import { loadNetwork } from '../core/network-access.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
-import { StoreOf } from '../../store.port.js';
-import { isRoutedHere } from '../../member/witness-routing.js';
+import { StoreOf } from '../../core/store.port.js';
+import { isRoutedHere } from '../../core/member/witness-routing.js';
 
 /** Other members have this long to send their leases. */
 const ASK_MS = 5_000;

@@ -17,11 +17,11 @@ import { getNode, listServers } from '@incus/db/repositories/cluster/nodes.repos
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { MEMBER_NETWORK_KEYS } from '@incus/api/networks/network-types.js';
-import { ClusterCreations, type ClusterObjects } from '../../changes/cluster-creations.js';
-import { PeerReconcilers } from '../../member/peer-reconcilers.js';
-import { checkMemberConfigs, type MemberConfigs } from '../../member/member-configs.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { ClusterCreations, type ClusterObjects } from '../../core/changes/cluster-creations.js';
+import { PeerReconcilers } from '../../core/member/peer-reconcilers.js';
+import { checkMemberConfigs, type MemberConfigs } from '../../core/member/member-configs.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { requireFreeParent } from './parent-use.js';
 import { OverlayNetworks } from '../ovn/overlay-networks.js';
 import { requireReferences } from './network-config-checks.js';

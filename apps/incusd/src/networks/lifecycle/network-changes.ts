@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { PeerReconcilers, type Rollout } from '../../member/peer-reconcilers.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { PeerReconcilers, type Rollout } from '../../core/member/peer-reconcilers.js';
+import { StoreOf } from '../../core/store.port.js';
 import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
 import { NetworkAvailability } from '../state/network-availability.js';
 import { NetworkLock } from '../state/network-lock.js';

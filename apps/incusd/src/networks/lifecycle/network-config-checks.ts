@@ -10,11 +10,11 @@ import { getProject } from '@incus/db/repositories/projects/projects.repository.
 import type { View } from '@incus/db/store/store.js';
 import { parentInterface } from '@incus/drivers/network/parent/parent.driver.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import type { Caller } from '../../access/caller.js';
-import { demandNetworkReferences } from '../../access/referenced-objects.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { demandNetworkReferences } from '../../core/access/referenced-objects.js';
+import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { StoreOf } from '../../core/store.port.js';
 import { withoutEmpty } from '../core/network-config.js';
 import { devicesOn } from '../core/network-devices.js';
 import { isNetworkUsed } from '../listing/network-users.js';

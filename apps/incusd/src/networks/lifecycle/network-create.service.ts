@@ -5,9 +5,9 @@ import { checkNetworkHostAccess } from '@incus/api/projects/project-host-access.
 import { requireShortLists } from '@incus/api/values/list-limits.js';
 import type { Store } from '@incus/db/store/store.js';
 import { capabilitiesOf, defaultNetworkType } from '@incus/drivers/network/registry.js';
-import { type Caller, DEFAULT_PROJECT } from '../../access/caller.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { StoreOf } from '../../store.port.js';
+import { type Caller, DEFAULT_PROJECT } from '../../core/access/caller.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { StoreOf } from '../../core/store.port.js';
 import { networkAllowed, type NetworkScope, scopeOf } from '../core/network-access.js';
 import { networkEvent } from '../core/network-events.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';

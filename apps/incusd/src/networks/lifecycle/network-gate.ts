@@ -1,6 +1,6 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import type { VersionGate } from '../../member/version-gate.js';
+import type { VersionGate } from '../../core/member/version-gate.js';
 
 const GATEWAY = 'ipv4.dhcp.gateway';
 

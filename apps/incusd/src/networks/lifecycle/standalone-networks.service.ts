@@ -13,8 +13,8 @@ import {
 } from '@incus/db/repositories/networks/networks.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
-import { StoreOf } from '../../store.port.js';
+import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
+import { StoreOf } from '../../core/store.port.js';
 import { withoutEmpty } from '../core/network-config.js';
 import { OverlayNetworks } from '../ovn/overlay-networks.js';
 import { NetworkMaker } from '../reconcile/network-maker.js';

@@ -1,6 +1,6 @@
 import { HostLan, type Lan, NO_LAN } from '@incus/drivers/network/floating/lan.js';
-import { Settings } from '../../config/settings.js';
-import { port } from '../../port.js';
+import { Settings } from '../../core/config/settings.js';
+import { port } from '../../core/port.js';
 
 export const LanOf = port('Lan');
 

@@ -27,8 +27,8 @@ import {
 } from '@incus/drivers/network/addresses/ip-address.js';
 import { hasAddress, type Lan, linkFor } from '@incus/drivers/network/floating/lan.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import { until } from '../../deadline.js';
-import { StoreOf } from '../../store.port.js';
+import { until } from '../../core/deadline.js';
+import { StoreOf } from '../../core/store.port.js';
 import { targetsByListener } from '../mesh/listener-targets.js';
 import { LanOf } from './lan.port.js';
 

@@ -11,7 +11,7 @@ import { canonicalValue } from '@incus/drivers/network/addresses/canonical-value
 import { parsePorts } from '@incus/drivers/network/addresses/port-ranges.js';
 import type { BackendStatus, MeshBalancer, MeshListeners } from '@incus/drivers/network/config/mesh-spec.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import type { Peers } from '../../member/peers.js';
+import type { Peers } from '../../core/member/peers.js';
 import { targetsByListener } from '../mesh/listener-targets.js';
 
 /** Their changes can change the listeners of mesh networks. */

@@ -6,11 +6,11 @@ import { effectiveProjectOf, listProjects } from '@incus/db/repositories/project
 import type { Store, View } from '@incus/db/store/store.js';
 import type { HostInterface } from '@incus/drivers/network/links/host-interfaces.js';
 import { interfaceState } from '@incus/drivers/network/links/interface-state.js';
-import { authorizerOf, may } from '../../access/authorizer.js';
-import { type Caller, DEFAULT_PROJECT } from '../../access/caller.js';
-import { listed, sees } from '../../access/rights.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { authorizerOf, may } from '../../core/access/authorizer.js';
+import { type Caller, DEFAULT_PROJECT } from '../../core/access/caller.js';
+import { listed, sees } from '../../core/access/rights.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { networkAllowed, type NetworkScope, scopeOf } from '../core/network-access.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
 import { NetworkAvailability } from '../state/network-availability.js';

@@ -4,8 +4,8 @@ import { effectiveProjectOf, listProjects } from '@incus/db/repositories/project
 import type { View } from '@incus/db/store/store.js';
 import { vlanInterfaceName } from '@incus/drivers/network/links/host-interfaces.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { sees, seesInherited } from '../../access/rights.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { sees, seesInherited } from '../../core/access/rights.js';
 
 /**
  * An index of the users of all networks. Build it once for any number of lookups. As in Incus, an instance is listed once for each of its

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { type HostInterface, hostInterfaces, hostInterfaceType } from '@incus/drivers/network/links/host-interfaces.js';
 import { SWITCH_INTERFACES } from '@incus/drivers/network/links/switch-interfaces.js';
 import { OpenVSwitch } from '@incus/drivers/ovsdb/open-vswitch.js';
-import { Log } from '../../log.js';
+import { Log } from '../../core/log.js';
 import { OvnSettings } from '../ovn/ovn-settings.js';
 
 /** Lists the host's unmanaged interfaces. Bridges of Open vSwitch can only be recognized through its database. */

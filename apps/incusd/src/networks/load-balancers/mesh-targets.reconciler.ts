@@ -1,11 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Commit, Store } from '@incus/db/store/store.js';
-import { Log } from '../../log.js';
-import { Loop } from '../../loop.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { everyRound } from '../../member/rounds.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { Log } from '../../core/log.js';
+import { Loop } from '../../core/loop.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { everyRound } from '../../core/member/rounds.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { LISTENER_TABLES, listeningMeshes, meshListeners } from '../listeners/mesh-targets.js';
 import { NetworksReconciler } from '../reconcile/networks.reconciler.js';
 

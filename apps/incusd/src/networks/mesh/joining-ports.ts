@@ -3,8 +3,8 @@ import { quote } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findMesh, findPortWith, hasMeshes, type MeshPortRecord } from '@incus/db/repositories/networks/mesh.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
-import type { ApplicantPort } from '../../member/joining-messages.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
+import type { ApplicantPort } from '../../core/member/joining-messages.js';
 import { AddressChoice, FIELDS } from './address-choice.js';
 import { meshNicsOf } from './port-allocator.js';
 

@@ -7,11 +7,11 @@ import { canonicalValue } from '@incus/drivers/network/addresses/canonical-value
 import { MTU_DEFAULT } from '@incus/drivers/network/config/bridge-settings.js';
 import { mtuAt } from '@incus/drivers/network/mesh/mesh-links.js';
 import { nameLookups } from '@incus/drivers/host/network/name-lookups.js';
-import { Settings } from '../../config/settings.js';
-import { Log } from '../../log.js';
-import { Loop } from '../../loop.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { Settings } from '../../core/config/settings.js';
+import { Log } from '../../core/log.js';
+import { Loop } from '../../core/loop.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { ownPublicKey } from './mesh-keys.js';
 
 /** For a new MTU of the interface, a new address of the member's host name, a lost key, or new packages. */

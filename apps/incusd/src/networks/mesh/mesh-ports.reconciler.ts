@@ -1,11 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import { Log } from '../../log.js';
-import { Loop } from '../../loop.js';
-import { Retries } from '../../retries.js';
-import { StoreOf } from '../../store.port.js';
-import { WarningsService } from '../../warnings/warnings.service.js';
+import { Log } from '../../core/log.js';
+import { Loop } from '../../core/loop.js';
+import { Retries } from '../../core/retries.js';
+import { StoreOf } from '../../core/store.port.js';
+import { WarningsService } from '../../core/warnings/warnings.service.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.js';
 import { NetworksHere } from '../state/networks-here.js';
 import { messageOf } from '@incus/base/fault.js';

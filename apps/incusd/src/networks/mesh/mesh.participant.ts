@@ -1,4 +1,4 @@
-import type { Participant } from '../../changes/participant.js';
+import type { Participant } from '../../core/changes/participant.js';
 
 /** The addresses of NICs on mesh networks, and the status of backends. The store's rule in `port-rule.ts` makes the ports follow. */
 export const MESH_PORTS: Participant = {

@@ -21,7 +21,7 @@ import { effectiveProject } from '@incus/db/repositories/projects/projects.repos
 import type { Tx, View } from '@incus/db/store/store.js';
 import { hashOf } from '@incus/drivers/network/bridge/project-names.js';
 import { isUsableMac, memberMac } from '@incus/drivers/network/mesh/mesh-macs.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { AddressChoice, type Field, FIELDS } from './address-choice.js';
 
 type Freed = Pick<MeshPortRecord, 'networkId' | 'hwaddr' | 'ipv4' | 'ipv6'>;

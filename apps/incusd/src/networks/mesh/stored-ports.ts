@@ -3,7 +3,7 @@ import { findInstanceById } from '@incus/db/repositories/instances/instances.rep
 import { findPortWith, listMemberPorts, listMeshEndpoints, listNicPorts } from '@incus/db/repositories/networks/mesh.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { MeshAccess, MeshMember, MeshPort } from '@incus/drivers/network/config/mesh-spec.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { type MeshNic, meshNicsOf, obstacleOf, PortAllocator } from './port-allocator.js';
 
 /** Lets the mesh driver read ports from the cluster's database. */

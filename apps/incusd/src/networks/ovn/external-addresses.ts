@@ -19,7 +19,7 @@ import {
   spanOf,
 } from '@incus/drivers/network/addresses/ip-address.js';
 import { overlapTest, type Range } from '@incus/base/range-overlap.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { devicesOn } from '../core/network-devices.js';
 import { hasUplink, routedCheck } from './uplink-choice.js';
 

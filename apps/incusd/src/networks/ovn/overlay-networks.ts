@@ -5,8 +5,8 @@ import { findMacSeed } from '@incus/db/repositories/server/server-config.reposit
 import type { Tx, View } from '@incus/db/store/store.js';
 import { eui64Address, formatIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { routerMac } from '@incus/drivers/network/ovn/router-mac.js';
-import { ServerCertificate } from '../../member/certificate.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
+import { ServerCertificate } from '../../core/member/certificate.js';
+import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
 import { requireKnownPeers } from '../rules/peer-subjects.js';
 import { macPatternOf } from '../core/mac-patterns.js';
 import { requireExternalSubnets } from './external-addresses.js';

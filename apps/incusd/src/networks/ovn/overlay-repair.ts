@@ -5,8 +5,8 @@ import { listNetworks, type NetworkRecord } from '@incus/db/repositories/network
 import type { Store, View } from '@incus/db/store/store.js';
 import { OvnDriver } from '@incus/drivers/network/ovn/ovn.driver.js';
 import { OVN } from '@incus/drivers/network/ovn/ovn.type.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
-import { StoreOf } from '../../store.port.js';
+import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
+import { StoreOf } from '../../core/store.port.js';
 import { stateOn } from '../core/member-state.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.js';
 import { NetworkMaker } from '../reconcile/network-maker.js';

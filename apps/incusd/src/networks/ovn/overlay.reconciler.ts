@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Store } from '@incus/db/store/store.js';
-import { clock } from '../../clock.js';
-import { Log } from '../../log.js';
-import { StoreOf } from '../../store.port.js';
+import { clock } from '../../core/clock.js';
+import { Log } from '../../core/log.js';
+import { StoreOf } from '../../core/store.port.js';
 import { DEVICE_TABLES } from '../core/device-tables.js';
 import { NetworkLock } from '../state/network-lock.js';
 import { NetworksHere } from '../state/networks-here.js';

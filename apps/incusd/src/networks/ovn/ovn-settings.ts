@@ -5,7 +5,7 @@ import { findMacSeed, serverConfigNow } from '@incus/db/repositories/server/serv
 import type { Store } from '@incus/db/store/store.js';
 import type { OvsdbRemote } from '@incus/drivers/ovsdb/ovsdb-connection.js';
 import { ovnCertificates } from '@incus/drivers/ovsdb/ovn-certificates.js';
-import { LocalStoreOf, StoreOf } from '../../store.port.js';
+import { LocalStoreOf, StoreOf } from '../../core/store.port.js';
 import { macPatternOfNetwork } from '../core/mac-patterns.js';
 
 /** Where this member finds OVN and Open vSwitch, as the server's configuration says now. */

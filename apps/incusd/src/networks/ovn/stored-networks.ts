@@ -5,8 +5,8 @@ import { nicAddressesKey } from '@incus/db/repositories/networks/nic-addresses.r
 import { remembered } from '@incus/db/store/remembered.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { StoredNetwork } from '@incus/drivers/network/ovn/stored-network.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
-import { StoreOf } from '../../store.port.js';
+import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
+import { StoreOf } from '../../core/store.port.js';
 import { NetworkSpecs } from '../reconcile/network-specs.js';
 import { NetworkNics } from '../core/network-nics.js';
 

@@ -19,7 +19,7 @@ import {
 import { parseRange } from '@incus/drivers/network/config/network-rules.js';
 import { uplinkGateway } from '@incus/drivers/network/ovn/ovn-addresses.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 
 /** Whether a network has a router of its own on an uplink. */
 export const hasUplink = (network: Pick<NetworkRecord, 'type'>): boolean => capabilitiesOf(network).routedBy === 'uplink';

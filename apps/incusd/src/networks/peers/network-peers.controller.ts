@@ -2,11 +2,11 @@ import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/commo
 import type { FastifyRequest } from 'fastify';
 import type { NetworkPeerPut, NetworkPeersPost } from '@incus/api/networks/network-peer.js';
 import { NetworkPeerPutPatchSchema, NetworkPeerPutSchema, NetworkPeersPostSchema } from '@incus/api/networks/network-peer.schema.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { listReply } from '../../http/list.js';
-import { mergePatch } from '../../http/patch.js';
-import { checkIfMatch, created, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { listReply } from '../../core/http/list.js';
+import { mergePatch } from '../../core/http/patch.js';
+import { checkIfMatch, created, type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../core/http/request.js';
 import { networkPeerEtag, NetworkPeersService } from './network-peers.service.js';
 
 @Controller('1.0/networks/:network/peers')

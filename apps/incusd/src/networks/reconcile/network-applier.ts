@@ -8,9 +8,9 @@ import {
 } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import type { ApplyFailure } from '../../member/apply-failures.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import type { ApplyFailure } from '../../core/member/apply-failures.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { stateOn } from '../core/member-state.js';
 import { networkEvent } from '../core/network-events.js';
 import { AddressSetsHere } from '../rules/address-sets-here.js';

@@ -1,8 +1,8 @@
 import { Injectable } from '@nestjs/common';
 import { networkNameError } from '@incus/api/values/names.js';
 import { readdir } from '@incus/drivers/host/lanes/files.js';
-import { Settings } from '../../config/settings.js';
-import { Log } from '../../log.js';
+import { Settings } from '../../core/config/settings.js';
+import { Log } from '../../core/log.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../network-drivers.port.js';
 
 /** Removes networks that are on the host but not in the database. Their directory distinguishes them from the host's own interfaces. */

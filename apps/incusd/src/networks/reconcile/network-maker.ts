@@ -3,7 +3,7 @@ import { messageOf } from '@incus/base/fault.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import type { ApplyFailure } from '../../member/apply-failures.js';
+import type { ApplyFailure } from '../../core/member/apply-failures.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
 import { AddressSetsHere } from '../rules/address-sets-here.js';
 import { type NetworkRules, NetworksHere } from '../state/networks-here.js';

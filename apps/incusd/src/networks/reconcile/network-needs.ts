@@ -3,8 +3,8 @@ import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository
 import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { getNetworkType } from '@incus/drivers/network/registry.js';
-import { objectName } from '../../access/object-name.js';
-import { StoreOf } from '../../store.port.js';
+import { objectName } from '../../core/access/object-name.js';
+import { StoreOf } from '../../core/store.port.js';
 import { NetworksHere } from '../state/networks-here.js';
 import type { Need } from '../watches/blocked-traffic.js';
 import { NetworkSpecs } from './network-specs.js';

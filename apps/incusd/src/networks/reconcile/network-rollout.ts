@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom } from '@incus/base/fault.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { PeerReconcilers, savedButNotApplied } from '../../member/peer-reconcilers.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { PeerReconcilers, savedButNotApplied } from '../../core/member/peer-reconcilers.js';
+import { StoreOf } from '../../core/store.port.js';
 import { NetworksReconciler } from './networks.reconciler.js';
 
 /** Commits changes of the parts of a network, such as forwards, and waits until they are in effect on all online members. */

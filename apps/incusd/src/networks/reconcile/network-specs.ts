@@ -11,16 +11,16 @@ import type { NetworkSpec, NicReservation, OverlaySpec } from '@incus/drivers/ne
 import type { OvnPeer } from '@incus/drivers/network/ovn/ovn-network.js';
 import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
-import { Log } from '../../log.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
+import { Log } from '../../core/log.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { meshMembers } from '../mesh/stored-ports.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { namedAcls, ovnAcls } from '../rules/named-acls.js';
 import { transitsOf } from '../integrations/transit-switches.js';
 import { schemaVersion } from '@incus/db/migrations/migrate.js';
-import { NEWER_FEATURES } from '../../member/newer-features.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
+import { NEWER_FEATURES } from '../../core/member/newer-features.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { meshListeners } from '../listeners/mesh-targets.js';
 
 const ROUTES = ['ipv4.routes', 'ipv6.routes', 'ipv4.routes.external', 'ipv6.routes.external'];

@@ -9,11 +9,11 @@ import type { Store } from '@incus/db/store/store.js';
 import { addressSetsIn } from '@incus/drivers/network/firewall/address-set-names.js';
 import { applyAddressSet, hasAddressSet, removeAddressSets, type SetTable } from '@incus/drivers/network/firewall/address-sets.js';
 import type { AclRules } from '@incus/drivers/network/driver.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
-import { Settings } from '../../config/settings.js';
-import { Log } from '../../log.js';
-import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../member/apply-failures.js';
-import { StoreOf } from '../../store.port.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
+import { Settings } from '../../core/config/settings.js';
+import { Log } from '../../core/log.js';
+import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../core/member/apply-failures.js';
+import { StoreOf } from '../../core/store.port.js';
 
 type SetName = Pick<AddressSetRecord, 'project' | 'id' | 'name'>;
 

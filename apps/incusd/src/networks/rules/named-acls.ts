@@ -9,7 +9,7 @@ import { isAddressSet, setsNamedBy } from '@incus/drivers/network/firewall/addre
 import type { OvnAcl } from '@incus/drivers/network/ovn/ovn-network.js';
 import { memoized } from '@incus/base/memoized.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { setKey } from './address-sets-here.js';
 import { peersNamedBy, peerSubjects } from './peer-subjects.js';
 

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { WarningsService } from '../../warnings/warnings.service.js';
+import { WarningsService } from '../../core/warnings/warnings.service.js';
 
 /** Networks that could not be brought up on this member since the daemon started, and why. */
 @Injectable()

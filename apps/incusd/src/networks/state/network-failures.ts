@@ -2,9 +2,9 @@ import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
 import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { Log } from '../../log.js';
-import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../member/apply-failures.js';
-import { StoreOf } from '../../store.port.js';
+import { Log } from '../../core/log.js';
+import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../core/member/apply-failures.js';
+import { StoreOf } from '../../core/store.port.js';
 import { NetworkAvailability } from './network-availability.js';
 import { PartialFailures } from './partial-failures.js';
 

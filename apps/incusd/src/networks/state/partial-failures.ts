@@ -3,8 +3,8 @@ import type { NetworkRecord } from '@incus/db/repositories/networks/networks.rep
 import type { Store } from '@incus/db/store/store.js';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 import { type FailedPart, PartlyApplied } from '@incus/drivers/network/partly-applied.js';
-import type { ApplyFailure } from '../../member/apply-failures.js';
-import { StoreOf } from '../../store.port.js';
+import type { ApplyFailure } from '../../core/member/apply-failures.js';
+import { StoreOf } from '../../core/store.port.js';
 import { NetworkAvailability } from './network-availability.js';
 
 interface Parts {

@@ -3,7 +3,7 @@ import { blockedFlows } from '@incus/drivers/network/other-firewalls/blocked-flo
 import type { FilterTable } from '@incus/drivers/network/other-firewalls/filter-table.js';
 import type { Traffic } from '@incus/drivers/network/other-firewalls/flow.js';
 import { type HostLinks, readFilterTables, readHostLinks } from '@incus/drivers/network/other-firewalls/host-filters.js';
-import { Settings } from '../../config/settings.js';
+import { Settings } from '../../core/config/settings.js';
 import type { Judged } from './blocked-traffic.js';
 
 /** Says which traffic the other firewalls of this host drop. It remembers their rules, so that a start runs no program. */

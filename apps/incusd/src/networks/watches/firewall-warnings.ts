@@ -2,9 +2,9 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { Store } from '@incus/db/store/store.js';
 import type { NetworkSpec } from '@incus/drivers/network/driver.js';
 import { filtersBridges } from '@incus/drivers/network/firewall/bridge-netfilter.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
-import { type Report, WarningsService } from '../../warnings/warnings.service.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
+import { type Report, WarningsService } from '../../core/warnings/warnings.service.js';
 import { blockedText, type Judged, type Need } from './blocked-traffic.js';
 import { familyOf } from '@incus/drivers/network/addresses/ip-address.js';
 

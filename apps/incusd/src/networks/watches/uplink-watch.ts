@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { getNetworkType } from '@incus/drivers/network/registry.js';
 import { readFile } from '@incus/drivers/host/lanes/files.js';
-import { Settings } from '../../config/settings.js';
-import { Log } from '../../log.js';
-import { aligned, Loop } from '../../loop.js';
-import { WarningsService } from '../../warnings/warnings.service.js';
+import { Settings } from '../../core/config/settings.js';
+import { Log } from '../../core/log.js';
+import { aligned, Loop } from '../../core/loop.js';
+import { WarningsService } from '../../core/warnings/warnings.service.js';
 import { NetworksHere } from '../state/networks-here.js';
 
 /** The carrier is polled: the daemon gets no event when a cable is unplugged. */

@@ -15,11 +15,11 @@ import {
   NetworkZoneRecordsPostSchema,
   NetworkZonesPostSchema,
 } from '@incus/api/networks/network-zone.schema.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { listReply } from '../../http/list.js';
-import { mergePatch } from '../../http/patch.js';
-import { checkIfMatch, created, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { listReply } from '../../core/http/list.js';
+import { mergePatch } from '../../core/http/patch.js';
+import { checkIfMatch, created, type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../core/http/request.js';
 import { NetworkZonesService, zoneEtag, zoneRecordEtag } from './network-zones.service.js';
 
 /** Incus leaves the project out of the links in lists. */

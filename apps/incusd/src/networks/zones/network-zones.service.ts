@@ -29,12 +29,12 @@ import {
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { AnnouncedEvent, View } from '@incus/db/store/store.js';
 import { LIST_LIMITS, requireAtMost, requireShortLists } from '@incus/api/values/list-limits.js';
-import type { Caller } from '../../access/caller.js';
-import { seesInherited } from '../../access/rights.js';
-import { visibleConfig } from '../../access/secret-keys.js';
+import type { Caller } from '../../core/access/caller.js';
+import { seesInherited } from '../../core/access/rights.js';
+import { visibleConfig } from '../../core/access/secret-keys.js';
 import { networkEvent } from '../core/network-events.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { StoreOf } from '../../store.port.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { StoreOf } from '../../core/store.port.js';
 import { scopeOf } from '../core/network-access.js';
 import { keyOfName } from '../dns/dns-names.js';
 import { ownerName } from '../dns/dns-records.js';

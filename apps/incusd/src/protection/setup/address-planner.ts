@@ -13,12 +13,12 @@ import { canonicalValue } from '@incus/drivers/network/addresses/canonical-value
 import { formatIp, type IpAddress, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { planForward } from '@incus/drivers/network/firewall/forward-rules.js';
 import { type Lan, linkFor } from '@incus/drivers/network/floating/lan.js';
-import { type Caller, link } from '../../access/caller.js';
-import { mayRequest } from '../../apply/core/request-rights.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { mayRequest } from '../../projects/sets/request-rights.js';
 import { loadNetwork } from '../../networks/core/network-access.js';
 import { LanOf } from '../../networks/listeners/lan.port.js';
 import { floats, ListenerChecks } from '../../networks/listeners/listener-checks.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { type Change, NOTHING, type Planned, type Requests } from './changes.js';
 
 /** The address of an instance on a mesh network. */

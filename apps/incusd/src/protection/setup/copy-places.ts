@@ -13,13 +13,13 @@ import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { labelledOf } from '@incus/scheduler/layout.js';
 import { explain, place, suitable } from '@incus/scheduler/placement.js';
-import { may } from '../../access/authorizer.js';
-import type { Caller } from '../../access/caller.js';
-import { SERVER } from '../../access/entitlements.js';
+import { may } from '../../core/access/authorizer.js';
+import type { Caller } from '../../core/access/caller.js';
+import { SERVER } from '../../core/access/entitlements.js';
 import { PlacementFacts } from '../../instances/core/placement-facts.js';
 import { layoutFor } from '../../instances/core/placement-rules.js';
-import { StoreOf } from '../../store.port.js';
-import { FailoverOutlook } from '../failover-outlook.js';
+import { StoreOf } from '../../core/store.port.js';
+import { FailoverOutlook } from '../status/failover-outlook.js';
 
 export interface Places {
   /** The value of `replication.members`. */

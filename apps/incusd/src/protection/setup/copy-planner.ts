@@ -12,12 +12,12 @@ import { effectiveProject } from '@incus/db/repositories/projects/projects.repos
 import { planReplication, replicatedInstances } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
-import { type Caller, link } from '../../access/caller.js';
-import { clock } from '../../clock.js';
-import { mayLeaveMember } from '../../evacuation/movable-instances.js';
-import { describeReplication, staysWithMember } from '../../replication/core/replication-status.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { clock } from '../../core/clock.js';
+import { mayLeaveMember } from '../../cluster/evacuation/movable-instances.js';
+import { describeReplication, staysWithMember } from '../replication/core/replication-status.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { type Change, formerValues, joined, keysText, NOTHING, type Planned } from './changes.js';
 import { CopyPlaces } from './copy-places.js';
 import { IntervalChoice } from './interval-choice.js';

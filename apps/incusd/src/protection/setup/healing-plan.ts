@@ -6,11 +6,11 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import { replicatedInstances } from '@incus/db/repositories/replication/replication-plans.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { may } from '../../access/authorizer.js';
-import type { Caller } from '../../access/caller.js';
-import { SERVER } from '../../access/entitlements.js';
-import { sharedInstances } from '../../healing/shared-roots.js';
-import { healingThresholdMs } from '../../healing/terms.js';
+import { may } from '../../core/access/authorizer.js';
+import type { Caller } from '../../core/access/caller.js';
+import { SERVER } from '../../core/access/entitlements.js';
+import { sharedInstances } from '../healing/shared-roots.js';
+import { healingThresholdMs } from '../healing/terms.js';
 import { type Change, formerValues, keysText, NOTHING, type Planned } from './changes.js';
 
 const HEALING = 'cluster.healing_threshold';

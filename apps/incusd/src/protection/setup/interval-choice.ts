@@ -1,7 +1,7 @@
 import { replicationIntervalMs } from '@incus/api/instances/replication-config.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
-import { SLOW_WORK } from '../../operations/slow-work.js';
+import { SLOW_WORK } from '../../core/operations/slow-work.js';
 
 /** An update may then be two seconds late before a failover loses more than five. */
 const SHORT = '3s';

@@ -10,12 +10,12 @@ import { listNetworks } from '@incus/db/repositories/networks/networks.repositor
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import { type Caller, link } from '../../access/caller.js';
-import { demandRequest } from '../../apply/core/request-rights.js';
-import { keepsQuorumWithout } from '../../member/fault-tolerance.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { demandRequest } from '../../projects/sets/request-rights.js';
+import { keepsQuorumWithout } from '../../core/member/fault-tolerance.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { AddressPlanner } from './address-planner.js';
 import { joined, NOTHING, type Planned } from './changes.js';
 import { CopyPlanner } from './copy-planner.js';

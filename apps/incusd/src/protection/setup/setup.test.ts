@@ -4,7 +4,7 @@ import type { Instance } from '@incus/api/instances/instance.js';
 import type { NetworkForward } from '@incus/api/networks/network-forward.js';
 import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { daemonIn } from '../../access/caller.js';
+import { daemonIn } from '../../core/access/caller.js';
 import { AddressPlanner } from './address-planner.js';
 import { planHealing } from './healing-plan.js';
 

@@ -8,10 +8,10 @@ import { installAdvice } from '@incus/drivers/host/programs/packages.js';
 import { sandbox } from '@incus/drivers/host/programs/process.js';
 import { containersWithLostProfile } from '@incus/drivers/instance/lxc/apparmor/lost-profiles.js';
 import { findLxcfs, lackOfInterception, lxcVersion } from '@incus/drivers/instance/lxc/lxc-host.js';
-import type { Paths } from '../../config/settings.js';
+import type { Paths } from '../../core/config/settings.js';
 import { COUNT_MIN, subordinateRange } from '../../instances/id-maps/id-maps.js';
 import type { IdSpan } from '../../instances/id-maps/isolated-ids.js';
-import { MESSAGES, missingControllers } from '../../warnings/host-warnings.js';
+import { MESSAGES, missingControllers } from '../../core/warnings/host-warnings.js';
 
 export const containerProbes = (paths: Paths): Probes => ({
   lxc: async () => {

@@ -1,6 +1,6 @@
 import { Controller, Get, Inject } from '@nestjs/common';
-import { type Reply, sync } from '../../http/reply.js';
-import { QueryOf } from '../../http/request.js';
+import { type Reply, sync } from '../../core/http/reply.js';
+import { QueryOf } from '../../core/http/request.js';
 import { DoctorService } from './doctor.service.js';
 
 /** `/1.0/x-doctor`: what this host can do and what it lacks. */

@@ -8,12 +8,12 @@ import { serverConfigNow } from '@incus/db/repositories/server/server-config.rep
 import type { Store } from '@incus/db/store/store.js';
 import { runProbes } from '@incus/drivers/host/checks/host-check.js';
 import { checkVmHost } from '@incus/drivers/instance/qemu/qemu-checks.js';
-import { Settings } from '../../config/settings.js';
+import { Settings } from '../../core/config/settings.js';
 import { machineNeeds } from '../../instances/core/vm-requirements.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { FirewallsReconciler } from '../../networks/reconcile/firewalls.reconciler.js';
 import { StorageFacts } from '../../storage/pools/storage-facts.port.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { backupProbes } from './backup-probes.js';
 import { containerProbes } from './container-probes.js';
 import { networkProbes } from './network-probes.js';

@@ -2,7 +2,7 @@ import type { HostLogEntry } from '@incus/api/host/host.js';
 import { invalid } from '@incus/base/fault.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { open } from '@incus/drivers/host/lanes/files.js';
-import { eventOfLine } from '../../log.js';
+import { eventOfLine } from '../../core/log.js';
 
 const TAIL_BYTES = 512 << 10;
 const ENTRIES_MAX = 1000;

@@ -10,10 +10,10 @@ import { readSmart } from '@incus/drivers/host/disks/smart-details.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { atOnce } from '@incus/base/at-once.js';
 import { realpath } from '@incus/drivers/host/lanes/files.js';
-import { DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { Settings } from '../../config/settings.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { Settings } from '../../core/config/settings.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { contentsOf, holdsSource } from './disk-contents.js';
 
 const DISKS_AT_ONCE = 8;

@@ -1,7 +1,7 @@
 import { Controller, Get, Inject } from '@nestjs/common';
 import { readHostNics } from '@incus/drivers/host/resources/host-nics.js';
-import { Settings } from '../../config/settings.js';
-import { type Reply, sync } from '../../http/reply.js';
+import { Settings } from '../../core/config/settings.js';
+import { type Reply, sync } from '../../core/http/reply.js';
 import { readDaemonLog } from './daemon-log.js';
 import { HostDisksService } from './host-disks.service.js';
 

@@ -1,5 +1,5 @@
 import type { VolumeKey } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import { port } from '../../port.js';
+import { port } from '../../core/port.js';
 
 /** The running VMs that have a custom block volume. Implemented by the instances feature. */
 export interface AttachedDisks {

@@ -6,7 +6,7 @@ import { formatByteSizeIec } from '@incus/api/values/units.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { diskBytesIn, diskBytesOf, holdsDisk, ROUNDING_BYTES } from '@incus/drivers/disk/disk-file.js';
-import type { Step } from '../../changes/step.js';
+import type { Step } from '../../core/changes/step.js';
 import type { UsablePool } from './usable-pool.js';
 import { type OwnVolume, refOf } from './volume-names.js';
 

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import { Settings } from '../../config/settings.js';
-import { clock } from '../../clock.js';
+import { Settings } from '../../core/config/settings.js';
+import { clock } from '../../core/clock.js';
 
 /** Directories of the daemon that can be moved onto a custom volume. */
 export type DaemonFolder = 'backups' | 'images';

@@ -4,7 +4,7 @@ import { roomForFiles } from '@incus/db/repositories/admission/stored-files.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { DiskRoom } from '@incus/drivers/image/archive/disk-room.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 
 export interface DiskClaim extends DiskRoom {
   /** Call it when the files are gone, or have a row that counts them. Safe to repeat. */

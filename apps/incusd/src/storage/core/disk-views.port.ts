@@ -1,6 +1,6 @@
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { DiskView } from '@incus/drivers/disk/disk-view.js';
-import { port } from '../../port.js';
+import { port } from '../../core/port.js';
 
 export interface DiskViewOrder {
   /** Who follows the changes of the disk, such as `backup`. Each reader has its own record of changes. */

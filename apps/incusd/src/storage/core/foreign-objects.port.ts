@@ -1,6 +1,6 @@
 import type { PlannedChange } from '@incus/drivers/storage/contract/volumes.js';
-import { port } from '../../port.js';
-import type { Place } from '../../changes/records.js';
+import { port } from '../../core/port.js';
+import type { Place } from '../../core/changes/records.js';
 
 /** Protects the objects of the operator and of other programs in a pool. Implemented by the storage feature. */
 export interface ForeignObjects {

@@ -1,4 +1,4 @@
-import { port } from '../../port.js';
+import { port } from '../../core/port.js';
 
 /** Copies of images that storage pools keep unpacked. Implemented by the storage feature. */
 export interface UnpackedImages {

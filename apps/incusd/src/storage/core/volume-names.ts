@@ -12,7 +12,7 @@ import {
 } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { type ExportPlace, customPlace } from './export-place.js';
 
 /** A volume as a caller names it. */

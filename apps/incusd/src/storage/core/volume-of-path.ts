@@ -1,5 +1,5 @@
 import { createParamDecorator, type ExecutionContext } from '@nestjs/common';
-import { pathName } from '../../http/request.js';
+import { pathName } from '../../core/http/request.js';
 import type { NamedVolume } from './volume-names.js';
 
 /** The volume that a path names by `:pool`, `:type` and `:volume`. */

@@ -13,8 +13,8 @@ import {
 } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { AnnouncedEvent, View } from '@incus/db/store/store.js';
 import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
-import type { Caller } from '../../access/caller.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
+import type { Caller } from '../../core/access/caller.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
 import type { UsablePool } from '../core/usable-pool.js';
 import { addressOf, type NamedVolume, projectOfVolume, volumeType } from '../core/volume-names.js';
 

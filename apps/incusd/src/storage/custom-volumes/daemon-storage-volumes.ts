@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import type { LocalStore } from '@incus/db/local/local-store.js';
-import { LocalStoreOf } from '../../store.port.js';
+import { LocalStoreOf } from '../../core/store.port.js';
 
 export const DAEMON_VOLUME_KEYS: readonly string[] = ['storage.backups_volume', 'storage.images_volume'];
 

@@ -11,15 +11,15 @@ import {
 import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Commit, Store, View } from '@incus/db/store/store.js';
 import { isExclusivePool } from '@incus/drivers/storage/registry.js';
-import { within } from '../../deadline.js';
-import { Log } from '../../log.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { within } from '../../core/deadline.js';
+import { Log } from '../../core/log.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { capabilitiesOf } from '../core/usable-pool.js';
 import { DaemonVolumes } from './daemon-storage-volumes.js';
 import { KnownPools } from '../pools/known-pools.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
-import { Retries } from '../../retries.js';
+import { Retries } from '../../core/retries.js';
 import { refOf } from '../core/volume-names.js';
 import { VolumeLocks } from './volume-locks.js';
 

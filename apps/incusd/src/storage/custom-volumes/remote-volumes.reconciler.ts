@@ -6,14 +6,14 @@ import { membersWithPool } from '@incus/db/repositories/storage/storage-pools.re
 import { findVolumeById } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Commit, Store, View } from '@incus/db/store/store.js';
 import { isExclusivePool } from '@incus/drivers/storage/registry.js';
-import { Log } from '../../log.js';
-import { LeaderDuty } from '../../member/leader-duty.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { possibleWriter, takeFromOffline } from '../../member/volume-holders.js';
-import { StoreOf } from '../../store.port.js';
+import { Log } from '../../core/log.js';
+import { LeaderDuty } from '../../core/member/leader-duty.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { possibleWriter, takeFromOffline } from '../../core/member/volume-holders.js';
+import { StoreOf } from '../../core/store.port.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
-import { Retries } from '../../retries.js';
+import { Retries } from '../../core/retries.js';
 import { refOf } from '../core/volume-names.js';
 import { VolumeLocks } from './volume-locks.js';
 

@@ -24,11 +24,11 @@ import {
 import { customVolumeUsers } from '@incus/db/repositories/storage/volume-users.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { authorizerOf } from '../../access/authorizer.js';
-import { sees, seesInherited, seesPath } from '../../access/rights.js';
-import { clock } from '../../clock.js';
-import { StoreOf } from '../../store.port.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { authorizerOf } from '../../core/access/authorizer.js';
+import { sees, seesInherited, seesPath } from '../../core/access/rights.js';
+import { clock } from '../../core/clock.js';
+import { StoreOf } from '../../core/store.port.js';
 import { checkFree, findVolume, requestedContent, volumeEvent } from './custom-volumes.js';
 import { DaemonVolumes } from './daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
@@ -40,9 +40,9 @@ import { ForeignObjects } from '../core/foreign-objects.port.js';
 import { newVolumeConfig } from './volume-checks.js';
 import { ownerOfDependent, withoutDependentKey } from '@incus/db/repositories/storage/dependent-volumes.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
-import { effect, shownVolume } from '../../changes/participant.js';
-import { ifAnswering } from '../../stalls.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
+import { effect, shownVolume } from '../../core/changes/participant.js';
+import { ifAnswering } from '../../core/stalls.js';
 
 /** What the ETag of a volume covers, in Incus' order. */
 export const storageVolumeEtag = (volume: Pick<StorageVolume, 'name' | 'type' | 'config'>): unknown => [

@@ -4,9 +4,9 @@ import { type StorageVolumeRecord, findStorageVolume } from '@incus/db/repositor
 import { findVolumeSnapshot } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
-import type { RecordHandlers } from '../../changes/record-handler.js';
-import type { CustomVolume, Generation, JournalRecord, Place } from '../../changes/records.js';
-import { StoreOf } from '../../store.port.js';
+import type { RecordHandlers } from '../../core/changes/record-handler.js';
+import type { CustomVolume, Generation, JournalRecord, Place } from '../../core/changes/records.js';
+import { StoreOf } from '../../core/store.port.js';
 import { requireFreeName, type UsablePool } from '../core/usable-pool.js';
 import { refOf, volumePlace } from '../core/volume-names.js';
 import { ExportFiles } from '../exports/export-files.js';

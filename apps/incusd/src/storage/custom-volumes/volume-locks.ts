@@ -3,14 +3,14 @@ import { conflict, notFound } from '@incus/base/fault.js';
 import type { LockWait } from '@incus/base/locks.js';
 import { findVolumeById, type StorageVolumeRecord, type VolumeKey } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { Store } from '@incus/db/store/store.js';
-import { OrderedLocks } from '../../changes/ordered-locks.js';
-import { Journal } from '../../changes/journal.js';
-import { LOCK_TIMEOUT_MS, type LockDeadline, lockWait } from '../../changes/lock-wait.js';
-import { type DiskReader, NbdLock } from '../../changes/nbd-lock.js';
-import { volumeSubject } from '../../changes/records.js';
-import { Recovery } from '../../changes/recovery.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { OrderedLocks } from '../../core/changes/ordered-locks.js';
+import { Journal } from '../../core/changes/journal.js';
+import { LOCK_TIMEOUT_MS, type LockDeadline, lockWait } from '../../core/changes/lock-wait.js';
+import { type DiskReader, NbdLock } from '../../core/changes/nbd-lock.js';
+import { volumeSubject } from '../../core/changes/records.js';
+import { Recovery } from '../../core/changes/recovery.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { nested } from '../core/nested.js';
 
 /** With an ID it is a volume that exists. Without one it is only a name. */

@@ -1,7 +1,7 @@
 import { Controller, Inject, Post } from '@nestjs/common';
-import type { Caller } from '../../access/caller.js';
-import { accepted, type Reply } from '../../http/reply.js';
-import { CallerOf } from '../../http/request.js';
+import type { Caller } from '../../core/access/caller.js';
+import { accepted, type Reply } from '../../core/http/reply.js';
+import { CallerOf } from '../../core/http/request.js';
 import type { NamedVolume } from '../core/volume-names.js';
 import { VolumeOfPath } from '../core/volume-of-path.js';
 import { VolumeRebuildService } from './volume-rebuild.service.js';

@@ -7,18 +7,18 @@ import { type StorageVolumeRecord, updateStorageVolume } from '@incus/db/reposit
 import type { Store, View, Tx } from '@incus/db/store/store.js';
 import { COPIED_KEY } from '@incus/drivers/storage/config/volume-config.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
-import { type Caller, link } from '../../access/caller.js';
-import type { Operation } from '../../operations/operation.js';
-import { OperationsService } from '../../operations/operations.service.js';
-import { StoreOf } from '../../store.port.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import type { Operation } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
+import { StoreOf } from '../../core/store.port.js';
 import { findVolume, volumeEvent } from './custom-volumes.js';
 import { DaemonVolumes } from './daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { addressOf, type NamedVolume, refOf, volumeType, requireCustom } from '../core/volume-names.js';
 import { VolumeLocks } from './volume-locks.js';
 import { isUsedByRunning } from '../core/volume-users.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
-import { effect, shownVolume } from '../../changes/participant.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
+import { effect, shownVolume } from '../../core/changes/participant.js';
 
 /** Empties a custom volume. It keeps its configuration, backups and users. After a crash it has all of its content or none. */
 @Injectable()

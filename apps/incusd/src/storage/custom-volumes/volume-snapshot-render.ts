@@ -4,8 +4,8 @@ import type { StorageVolumeSnapshotRecord } from '@incus/db/repositories/storage
 import type { StorageVolumeRecord, VolumeKey } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { AnnouncedEvent } from '@incus/db/store/store.js';
 import type { SnapshotRef } from '@incus/drivers/storage/contract/specs.js';
-import type { Caller } from '../../access/caller.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
+import type { Caller } from '../../core/access/caller.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
 import { addressOf, refOf } from '../core/volume-names.js';
 
 /** A snapshot asked for by itself. */

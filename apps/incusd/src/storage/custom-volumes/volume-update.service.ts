@@ -5,8 +5,8 @@ import type { StorageVolume, StorageVolumePut } from '@incus/api/storage/storage
 import { type StorageVolumeRecord, updateStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { diskBytesOf } from '@incus/drivers/disk/disk-file.js';
-import type { Caller } from '../../access/caller.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { StoreOf } from '../../core/store.port.js';
 import { findVolume, volumeEvent } from './custom-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { type NamedVolume, refOf } from '../core/volume-names.js';

@@ -10,9 +10,9 @@ import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volu
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { readdir, rm } from '@incus/drivers/host/lanes/files.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
-import type { Place } from '../../changes/records.js';
-import { LocalStoreOf, StoreOf } from '../../store.port.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
+import type { Place } from '../../core/changes/records.js';
+import { LocalStoreOf, StoreOf } from '../../core/store.port.js';
 import type { DaemonFolder } from '../core/daemon-folders.js';
 import { refOf } from '../core/volume-names.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';

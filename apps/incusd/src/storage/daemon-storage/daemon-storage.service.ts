@@ -8,12 +8,12 @@ import type { LocalStore } from '@incus/db/local/local-store.js';
 import { run } from '@incus/drivers/host/programs/process.js';
 import { TreeCopier } from '@incus/drivers/storage/trees/tree-copy.js';
 import { chmod, chown, lstat, mkdir, readlink, rename, rm, symlink, unlink } from '@incus/drivers/host/lanes/files.js';
-import { Log } from '../../log.js';
-import { LocalStoreOf } from '../../store.port.js';
+import { Log } from '../../core/log.js';
+import { LocalStoreOf } from '../../core/store.port.js';
 import { type DaemonFolder, DaemonFolders } from '../core/daemon-folders.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
-import { reconciling } from '../../changes/record-handler.js';
-import { Recovery } from '../../changes/recovery.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
+import { reconciling } from '../../core/changes/record-handler.js';
+import { Recovery } from '../../core/changes/recovery.js';
 import { contentOf, DaemonStorageTargets, empty, FOLDERS, KEYS, placeOf } from './daemon-storage-targets.js';
 /** Directories that the daemon always creates, with their modes. */
 const BACKUP_FOLDERS = ['custom', 'instances'];

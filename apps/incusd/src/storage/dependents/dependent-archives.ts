@@ -13,8 +13,8 @@ import type { DependentBackupConfig } from '@incus/drivers/documents/backup-inde
 import { dependentLayout } from '@incus/drivers/image/backup/backup-layout.js';
 import type { BackedUpTree } from '@incus/drivers/image/backup/backup-pack.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
-import type { Caller } from '../../access/caller.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { StoreOf } from '../../core/store.port.js';
 import { treesOf, unpackVolume } from '../exports/volume-archive.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { layoutOf } from '../volume-exports/volume-export-kind.js';

@@ -16,14 +16,14 @@ import {
   type StorageVolumeRecord,
 } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
-import { demandInProject } from '../../access/authorizer.js';
-import type { Caller } from '../../access/caller.js';
-import { StoreOf } from '../../store.port.js';
+import { demandInProject } from '../../core/access/authorizer.js';
+import type { Caller } from '../../core/access/caller.js';
+import { StoreOf } from '../../core/store.port.js';
 import { volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { requireFitToDepend } from '../core/dependent-rules.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';
-import type { Step } from '../../changes/step.js';
+import type { Step } from '../../core/changes/step.js';
 import { countedSizeStep } from '../core/counted-size.js';
 
 /** A volume that is created with a new instance. */

@@ -9,8 +9,8 @@ import type { InstanceSnapshotRecord } from '@incus/db/repositories/instances/in
 import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { clock } from '../../clock.js';
-import { StoreOf } from '../../store.port.js';
+import { clock } from '../../core/clock.js';
+import { StoreOf } from '../../core/store.port.js';
 import { knownConfig } from '../core/known-config.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { VolumeCopyService } from '../volume-copies/volume-copy.service.js';

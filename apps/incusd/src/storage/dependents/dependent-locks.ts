@@ -5,7 +5,7 @@ import { type Dependent, dependentsOf } from '@incus/db/repositories/storage/dep
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { VolumeKey } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { VolumeLocks, type VolumeLockOptions } from '../custom-volumes/volume-locks.js';
 
 export type Owner = Pick<InstanceRecord, 'id' | 'devices'>;

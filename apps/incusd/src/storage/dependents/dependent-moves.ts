@@ -5,9 +5,9 @@ import { type DependentOwner, dependentsOf } from '@incus/db/repositories/storag
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { admitVolumeMove } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { demandInProject } from '../../access/authorizer.js';
-import type { Caller } from '../../access/caller.js';
-import { demandVolumeFiles } from '../../access/referenced-objects.js';
+import { demandInProject } from '../../core/access/authorizer.js';
+import type { Caller } from '../../core/access/caller.js';
+import { demandVolumeFiles } from '../../core/access/referenced-objects.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';
 import { nested } from '../core/nested.js';
 import { ExportFiles } from '../exports/export-files.js';
@@ -17,8 +17,8 @@ import type { VolumeMovePlan } from '../volume-copies/volume-move-planner.js';
 import { VolumeMover } from '../volume-copies/volume-mover.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { freePlaceOf } from './dependent-arrivals.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
-import type { Commit } from '../../changes/step.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
+import type { Commit } from '../../core/changes/step.js';
 
 /** The dependent volumes that get a different pool, project or name with their instance, on its member. @throws Fault */
 export function planDependentMoves(view: View, before: DependentOwner, after: DependentOwner): VolumeMovePlan[] {

@@ -2,13 +2,13 @@ import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { deleteStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';
 import { volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { DependentLocks, type Owner } from './dependent-locks.js';
-import type { Step } from '../../changes/step.js';
+import type { Step } from '../../core/changes/step.js';
 
 /** Deletes the dependent volumes of an instance with it. */
 @Injectable()

@@ -7,15 +7,15 @@ import type { InstanceSnapshotRecord } from '@incus/db/repositories/instances/in
 import { findVolumeSnapshot } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';
 import { reconcileVolumeSize } from '../core/disk-size-setting.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { snapshotRef } from '../custom-volumes/volume-snapshot-render.js';
 import { DependentLocks, type Owner } from './dependent-locks.js';
 import { countedSizeStep } from '../core/counted-size.js';
-import type { Step } from '../../changes/step.js';
-import type { RestoredSnapshot } from '../../changes/participant.js';
+import type { Step } from '../../core/changes/step.js';
+import type { RestoredSnapshot } from '../../core/changes/participant.js';
 
 type Snapshot = Pick<InstanceSnapshotRecord, 'name' | 'devices'>;
 

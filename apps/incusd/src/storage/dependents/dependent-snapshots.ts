@@ -14,16 +14,16 @@ import {
 } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { StoreOf } from '../../core/store.port.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';
 import type { SnapshotChange } from '../snapshots/snapshot-kind.js';
 import { VolumeSnapshotKind, snapshotRecord } from '../volume-snapshots/volume-snapshot-kind.js';
 import { volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
 import { currentDependents, DependentLocks, type Owner } from './dependent-locks.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
-import { LOCK_TIMEOUT_MS } from '../../changes/lock-wait.js';
-import type { JournalRecord } from '../../changes/records.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
+import { LOCK_TIMEOUT_MS } from '../../core/changes/lock-wait.js';
+import type { JournalRecord } from '../../core/changes/records.js';
 
 /**
  * Gives each snapshot of an instance a snapshot of the same name and time on its dependent volumes. Their rows change in the transaction of

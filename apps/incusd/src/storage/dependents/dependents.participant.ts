@@ -1,6 +1,6 @@
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { type Dependent, dependentsOf } from '@incus/db/repositories/storage/dependent-volumes.js';
-import { type Participant, effect, shownVolume } from '../../changes/participant.js';
+import { type Participant, effect, shownVolume } from '../../core/changes/participant.js';
 import type { DependentRemoval } from './dependent-removal.js';
 import { type DependentRestores, restoredWith } from './dependent-restores.js';
 

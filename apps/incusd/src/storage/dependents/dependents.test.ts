@@ -9,7 +9,7 @@ import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { archive } from '../../../../../test/fixtures/images/hand-made-tar.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import { planVolumes, withVolumes } from '../../backup-repositories/restoring/set-volumes.js';
+import { planVolumes, withVolumes } from '../../protection/backups/restoring/set-volumes.js';
 import { withoutAbsentDependents } from './dependent-archives.js';
 
 let slice: DaemonSlice;

@@ -3,10 +3,10 @@ import type { IncomingMessage } from 'node:http';
 import { PassThrough } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { Fault } from '@incus/base/fault.js';
-import { clock } from '../../clock.js';
-import { within } from '../../deadline.js';
-import { hijacked, type Reply } from '../../http/reply.js';
-import type { Operation } from '../../operations/operation.js';
+import { clock } from '../../core/clock.js';
+import { within } from '../../core/deadline.js';
+import { hijacked, type Reply } from '../../core/http/reply.js';
+import type { Operation } from '../../core/operations/operation.js';
 import type { ExportDestination } from './export-destination.js';
 
 const MEDIA_TYPE = 'application/octet-stream';

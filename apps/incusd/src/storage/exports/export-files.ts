@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
-import { OrderedLocks } from '../../changes/ordered-locks.js';
-import { Settings } from '../../config/settings.js';
+import { OrderedLocks } from '../../core/changes/ordered-locks.js';
+import { Settings } from '../../core/config/settings.js';
 import { DaemonFolders } from '../core/daemon-folders.js';
 import type { ExportPlace } from '../core/export-place.js';
 import { isInstanceOwner, type OwnerKey } from '../core/owner-key.js';

@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Store } from '@incus/db/store/store.js';
-import { Journal } from '../../changes/journal.js';
-import { Log } from '../../log.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { Journal } from '../../core/changes/journal.js';
+import { Log } from '../../core/log.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { ExportFiles } from './export-files.js';
 import type { ExportKind } from './export-kind.js';
 import { type FoundExport, listExports } from './list-exports.js';

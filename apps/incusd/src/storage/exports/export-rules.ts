@@ -5,8 +5,8 @@ import { getProject } from '@incus/db/repositories/projects/projects.repository.
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { compressionError } from '@incus/drivers/image/packing/image-pack.js';
-import { byteProgress } from '../../operations/byte-progress.js';
-import type { Operation } from '../../operations/operation.js';
+import { byteProgress } from '../../core/operations/byte-progress.js';
+import type { Operation } from '../../core/operations/operation.js';
 
 /** Rules for backups of instances and of custom volumes. */
 

@@ -2,15 +2,15 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { BackupRecord } from '@incus/db/repositories/storage/exports.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { ConfirmedMs } from '@incus/base/clock.js';
-import type { Loop } from '../../loop.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { OperationsService } from '../../operations/operations.service.js';
-import { runScheduled } from '../../operations/scheduled-work.js';
-import { StoreOf } from '../../store.port.js';
+import type { Loop } from '../../core/loop.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
+import { runScheduled } from '../../core/operations/scheduled-work.js';
+import { StoreOf } from '../../core/store.port.js';
 import type { ExportKind } from './export-kind.js';
 import { Exports } from './exports.js';
 import { listExports } from './list-exports.js';
-import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
+import { type TrustedClock, TrustedClockOf } from '../../core/member/trusted-clock.js';
 
 const HOUR_MS = 3600 * 1000;
 

@@ -4,7 +4,7 @@ import type { BackupTarget } from '@incus/api/values/backup-target.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { readText, type WebClient } from '@incus/client/web/web-client.js';
 import { signedRequest } from '@incus/drivers/storage/transport/s3-signing.js';
-import { clock } from '../../clock.js';
+import { clock } from '../../core/clock.js';
 
 export interface S3Request {
   readonly method: 'DELETE' | 'POST' | 'PUT';

@@ -1,9 +1,9 @@
 import type { Readable } from 'node:stream';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, messageOf } from '@incus/base/fault.js';
-import type { Caller } from '../../access/caller.js';
-import type { Operation, OperationSpec } from '../../operations/operation.js';
-import { OperationsService } from '../../operations/operations.service.js';
+import type { Caller } from '../../core/access/caller.js';
+import type { Operation, OperationSpec } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
 import { ExportFiles } from './export-files.js';
 import type { DiskRoom } from '@incus/drivers/image/archive/disk-room.js';
 import { mkdir, rm } from '@incus/drivers/host/lanes/files.js';

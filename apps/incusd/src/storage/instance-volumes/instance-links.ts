@@ -4,7 +4,7 @@ import { Locks } from '@incus/base/locks.js';
 import { change, runStep, tolerating } from '@incus/drivers/host/lanes/steps.js';
 import { isPresent, lstat, readdir, readlink, rm } from '@incus/drivers/host/lanes/files.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
-import { Settings } from '../../config/settings.js';
+import { Settings } from '../../core/config/settings.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
 
 type Linked = Pick<InstanceVolume, 'type' | 'key'>;

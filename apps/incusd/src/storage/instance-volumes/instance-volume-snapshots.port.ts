@@ -1,5 +1,5 @@
 import type { Tx } from '@incus/db/store/store.js';
-import { port } from '../../port.js';
+import { port } from '../../core/port.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
 import type { DependentSnapshots } from '../dependents/dependent-snapshots.js';

@@ -16,17 +16,17 @@ import {
 } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { CopySource, SnapshotRef, VolumeRef, Fill } from '@incus/drivers/storage/contract/specs.js';
-import { clock } from '../../clock.js';
+import { clock } from '../../core/clock.js';
 import { InstanceLinks } from './instance-links.js';
 import type { CopiedVolume, CopyOptions, CopyResult, InstanceVolumeSnapshots } from './instance-volume-snapshots.port.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
 import { copySource } from '../core/usable-pool.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { configOf, limitsOf } from './instance-volumes.service.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { requireCountedSize } from '../core/counted-size.js';
 import { DependentSnapshots } from '../dependents/dependent-snapshots.js';
-import { ifAnswering } from '../../stalls.js';
+import { ifAnswering } from '../../core/stalls.js';
 
 const refOf = (volume: InstanceVolume): VolumeRef => ({ type: volume.type, diskName: volume.key });
 const snapshotRef = (volume: InstanceVolume, snapshot: string): SnapshotRef => ({ ...refOf(volume), snapshot });

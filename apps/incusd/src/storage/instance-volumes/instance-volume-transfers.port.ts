@@ -1,7 +1,7 @@
 import type { ReceiveOrder, SendOrder, TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
 import type { TransferScope } from '@incus/drivers/storage/contract/transfers.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { port } from '../../port.js';
+import { port } from '../../core/port.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
 import type { DependentMoves } from '../dependents/dependent-moves.js';
 

@@ -4,10 +4,10 @@ import type { ImageFiles, ProgressReport } from '@incus/drivers/storage/contract
 import type { ReceiveRequest } from '@incus/drivers/storage/contract/backups.js';
 import type { VolumeKey } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Tx, View } from '@incus/db/store/store.js';
-import { port } from '../../port.js';
+import { port } from '../../core/port.js';
 import type { DependentArrivals } from '../dependents/dependent-arrivals.js';
 import type { DependentRemoval } from '../dependents/dependent-removal.js';
-import type { RootVolume } from '../../changes/records.js';
+import type { RootVolume } from '../../core/changes/records.js';
 
 /** The root volume of an instance. */
 export interface InstanceVolume {

@@ -22,9 +22,9 @@ import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import type { ReceiveRequest } from '@incus/drivers/storage/contract/backups.js';
 import { COPIED_KEY, withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
 import { isExclusivePool } from '@incus/drivers/storage/registry.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
-import { clock } from '../../clock.js';
-import { StoreOf } from '../../store.port.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
+import { clock } from '../../core/clock.js';
+import { StoreOf } from '../../core/store.port.js';
 import { capabilitiesOf, requireFreeName, type UsablePool } from '../core/usable-pool.js';
 import { HeldVolumes } from '../custom-volumes/held-volumes.js';
 import { InstanceLinks } from './instance-links.js';
@@ -34,9 +34,9 @@ import { refOf as customRef } from '../core/volume-names.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { DependentArrivals } from '../dependents/dependent-arrivals.js';
 import { DependentRemoval } from '../dependents/dependent-removal.js';
-import { type RootVolume, instanceSubject } from '../../changes/records.js';
-import { Recovery } from '../../changes/recovery.js';
-import { ifAnswering } from '../../stalls.js';
+import { type RootVolume, instanceSubject } from '../../core/changes/records.js';
+import { Recovery } from '../../core/changes/recovery.js';
+import { ifAnswering } from '../../core/stalls.js';
 
 const refOf = (volume: Pick<InstanceVolume, 'type' | 'key'>): VolumeRef => ({ type: volume.type, diskName: volume.key });
 

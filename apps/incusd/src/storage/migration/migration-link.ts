@@ -11,9 +11,9 @@ import {
   type MigrationControl,
   type MigrationHeader,
 } from '@incus/drivers/storage/transport/migration-messages.js';
-import { clock } from '../../clock.js';
-import { within } from '../../deadline.js';
-import type { SecretSockets } from '../../operations/secret-sockets.js';
+import { clock } from '../../core/clock.js';
+import { within } from '../../core/deadline.js';
+import type { SecretSockets } from '../../core/operations/secret-sockets.js';
 import { WebSocketChannel } from './websocket-channel.js';
 
 /** The connections of a migration, by Incus' names. */

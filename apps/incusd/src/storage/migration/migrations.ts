@@ -1,14 +1,14 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom } from '@incus/base/fault.js';
-import type { Caller } from '../../access/caller.js';
-import type { Operation, OperationShown } from '../../operations/operation.js';
-import { OperationsService } from '../../operations/operations.service.js';
-import { SecretSockets } from '../../operations/secret-sockets.js';
+import type { Caller } from '../../core/access/caller.js';
+import type { Operation, OperationShown } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
+import { SecretSockets } from '../../core/operations/secret-sockets.js';
 import { type DialledOperation, LINK_NAMES, type LinkName, MigrationLink, STATE_LINK } from './migration-link.js';
 import type { Store } from '@incus/db/store/store.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { allowedPeer } from './outgoing-connections.js';
-import { ServerCertificate } from '../../member/certificate.js';
+import { ServerCertificate } from '../../core/member/certificate.js';
 
 /** The source closes its connections when it has heard of the success. If it does not, the target ends after this time. */
 const FAREWELL_MS = 10_000;

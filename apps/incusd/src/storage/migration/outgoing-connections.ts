@@ -5,7 +5,7 @@ import { imageServerAllowed, isRestrictedProject, unverifiedDownloadsAllowed } f
 import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { nodeOfOperation } from '../../member/operation-id.js';
+import { nodeOfOperation } from '../../core/member/operation-id.js';
 import type { DialledOperation } from './migration-link.js';
 
 /**

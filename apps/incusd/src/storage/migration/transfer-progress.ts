@@ -1,5 +1,5 @@
-import { byteProgress } from '../../operations/byte-progress.js';
-import type { Operation } from '../../operations/operation.js';
+import { byteProgress } from '../../core/operations/byte-progress.js';
+import type { Operation } from '../../core/operations/operation.js';
 
 /** Clients redraw a line for every change, so a few each second are enough. */
 const PROGRESS_INTERVAL_MS = 250;

@@ -13,13 +13,13 @@ import {
   updateStoragePool,
 } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { AnnouncedEvent, Store, Tx, View } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { ClusterCreations, type ClusterObjects } from '../../changes/cluster-creations.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
-import { PeerReconcilers, type Rollout } from '../../member/peer-reconcilers.js';
-import { checkMemberConfigs, type MemberConfigs } from '../../member/member-configs.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { ClusterCreations, type ClusterObjects } from '../../core/changes/cluster-creations.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
+import { PeerReconcilers, type Rollout } from '../../core/member/peer-reconcilers.js';
+import { checkMemberConfigs, type MemberConfigs } from '../../core/member/member-configs.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { PoolsReconciler } from './pools.reconciler.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';

@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { Store } from '@incus/db/store/store.js';
 import type { DeviceNodePolicy, RemovedNodes, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
-import { Log } from '../../log.js';
-import { StoreOf } from '../../store.port.js';
-import { WarningsService } from '../../warnings/warnings.service.js';
+import { Log } from '../../core/log.js';
+import { StoreOf } from '../../core/store.port.js';
+import { WarningsService } from '../../core/warnings/warnings.service.js';
 import { allowsDeviceNodes, removedNodesMessage } from './device-node-policy.js';
 
 /** Tells the drivers which volumes may keep device nodes, and reports the nodes that they removed. */

@@ -3,11 +3,11 @@ import { listInstanceSnapshotNames } from '@incus/db/repositories/instances/inst
 import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import type { ForeignObjects } from '../core/foreign-objects.port.js';
 import { PoolMounts } from './pool-mounts.js';
 import { refOf, volumeType } from '../core/volume-names.js';
-import { Journal } from '../../changes/journal.js';
+import { Journal } from '../../core/changes/journal.js';
 
 @Injectable()
 export class ForeignObjectsService implements ForeignObjects {

@@ -5,11 +5,11 @@ import { listStoragePools, memberId, type StoragePoolRecord } from '@incus/db/re
 import type { Store, View } from '@incus/db/store/store.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
-import { Settings } from '../../config/settings.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { StoreOf } from '../../store.port.js';
+import { Settings } from '../../core/config/settings.js';
+import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
 import { DeviceNodeGuard } from './device-node-guard.js';
 import { SharedPool } from './shared-pool.js';
 import { ownerOf, rowOf } from '../core/volume-names.js';

@@ -4,11 +4,11 @@ import { repairVolumeSnapshots } from '@incus/db/repositories/instances/instance
 import { keepFirstLayout, listVmsOfFirstLayout } from '@incus/db/repositories/instances/vm-hardware.repository.js';
 import { watchSchema } from '@incus/db/store/schema-watch.js';
 import type { Store } from '@incus/db/store/store.js';
-import { clock } from '../../clock.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { Log } from '../../log.js';
-import { LocalStoreOf, StoreOf } from '../../store.port.js';
+import { clock } from '../../core/clock.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { Log } from '../../core/log.js';
+import { LocalStoreOf, StoreOf } from '../../core/store.port.js';
 
 /**
  * One-time repairs of a member's state, by Incus' names; ours begin with `x_`. Those that the member's own database does not list are carried out

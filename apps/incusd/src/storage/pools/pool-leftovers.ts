@@ -3,12 +3,12 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { unmountBelow } from '@incus/drivers/host/disks/mount.js';
 import { readdir, rmdir } from '@incus/drivers/host/lanes/files.js';
-import { Settings } from '../../config/settings.js';
-import { Log } from '../../log.js';
+import { Settings } from '../../core/config/settings.js';
+import { Log } from '../../core/log.js';
 import { KnownPools } from './known-pools.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
-import type { RecordHandler } from '../../changes/record-handler.js';
-import { Recovery } from '../../changes/recovery.js';
+import type { RecordHandler } from '../../core/changes/record-handler.js';
+import { Recovery } from '../../core/changes/recovery.js';
 
 /** Removes what is left of pools whose creation a crash interrupted. */
 @Injectable()

@@ -11,14 +11,14 @@ import {
 } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import type { PoolSharing } from '@incus/drivers/storage/contract/specs.js';
-import { clock } from '../../clock.js';
-import { Loop } from '../../loop.js';
-import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../member/apply-failures.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { Log } from '../../log.js';
-import { StoreOf } from '../../store.port.js';
-import { WarningsService } from '../../warnings/warnings.service.js';
-import { unlessStalled } from '../../stalls.js';
+import { clock } from '../../core/clock.js';
+import { Loop } from '../../core/loop.js';
+import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../core/member/apply-failures.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { Log } from '../../core/log.js';
+import { StoreOf } from '../../core/store.port.js';
+import { WarningsService } from '../../core/warnings/warnings.service.js';
+import { unlessStalled } from '../../core/stalls.js';
 import { PoolMounts } from './pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 

@@ -4,8 +4,8 @@ import { findNodeById, type NodeRecord } from '@incus/db/repositories/cluster/no
 import { membersWithPool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { FormerHolder, PoolSharing, VolumeRef } from '@incus/drivers/storage/contract/specs.js';
-import type { Peers } from '../../member/peers.js';
-import type { ThisMember } from '../../member/this-member.js';
+import type { Peers } from '../../core/member/peers.js';
+import type { ThisMember } from '../../core/member/this-member.js';
 import { rowOf } from '../core/volume-names.js';
 
 const MAJORITY_MS = 10_000;

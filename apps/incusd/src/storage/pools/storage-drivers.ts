@@ -3,7 +3,7 @@ import { invalid } from '@incus/base/fault.js';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { access, constants } from '@incus/drivers/host/lanes/files.js';
-import { port } from '../../port.js';
+import { port } from '../../core/port.js';
 
 /** Where tools are looked for: the daemon's own PATH may be a short one. */
 const TOOL_FOLDERS = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];

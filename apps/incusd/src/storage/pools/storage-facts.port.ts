@@ -1,4 +1,4 @@
-import { port } from '../../port.js';
+import { port } from '../../core/port.js';
 
 export interface StorageDriverFact {
   readonly name: string;

@@ -2,11 +2,11 @@ import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/commo
 import type { FastifyRequest } from 'fastify';
 import type { StoragePool, StoragePoolPut, StoragePoolsPost } from '@incus/api/storage/storage-pool.js';
 import { StoragePoolPutPatchSchema, StoragePoolPutSchema, StoragePoolsPostSchema } from '@incus/api/storage/storage-pool.schema.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { filtered } from '../../http/list.js';
-import { mergePatch } from '../../http/patch.js';
-import { checkIfMatch, created, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../../http/request.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { filtered } from '../../core/http/list.js';
+import { mergePatch } from '../../core/http/patch.js';
+import { checkIfMatch, created, type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../../core/http/request.js';
 import { storagePoolEtag, StoragePoolsService } from './storage-pools.service.js';
 
 const poolLink = (name: string): string => link(DEFAULT_PROJECT, 'storage-pools', name);

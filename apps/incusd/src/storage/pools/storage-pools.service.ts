@@ -21,23 +21,23 @@ import {
 import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View, Tx } from '@incus/db/store/store.js';
 import { Locks } from '@incus/base/locks.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { may } from '../../access/authorizer.js';
-import { SERVER } from '../../access/entitlements.js';
-import { seesPath } from '../../access/rights.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
-import { StoreOf } from '../../store.port.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { may } from '../../core/access/authorizer.js';
+import { SERVER } from '../../core/access/entitlements.js';
+import { seesPath } from '../../core/access/rights.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
+import { StoreOf } from '../../core/store.port.js';
 import { ClusteredPools } from './clustered-pools.service.js';
 import { PoolsReconciler } from './pools.reconciler.js';
 import { PoolMounts } from './pool-mounts.js';
 import { StorageDrivers, StorageDriversOf } from './storage-drivers.js';
 import { checkedPoolChange, checkNewPool, requireReachableBuckets, requireUnusedPool } from './pool-checks.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
 import type { PoolAbilities } from '@incus/api/server/drivers.js';
 import { abilitiesOf } from '@incus/drivers/storage/registry.js';
 import { lanes } from '@incus/drivers/host/lanes/lanes.js';
-import { stallOf, unlessStalled } from '../../stalls.js';
+import { stallOf, unlessStalled } from '../../core/stalls.js';
 
 /** The status of a pool that is unusable on the member that answers. */
 const UNAVAILABLE = 'Unavailable';

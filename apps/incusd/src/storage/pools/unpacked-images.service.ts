@@ -2,11 +2,11 @@ import { Inject, Injectable } from '@nestjs/common';
 import { deleteStorageVolume, findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { countImageRecords } from '@incus/db/repositories/images/images.repository.js';
-import { DEFAULT_PROJECT } from '../../access/caller.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 import type { UnpackedImages } from '../core/unpacked-images.port.js';
-import { StoreOf } from '../../store.port.js';
-import { ifAnswering, untilAnswering } from '../../stalls.js';
-import { Log } from '../../log.js';
+import { StoreOf } from '../../core/store.port.js';
+import { ifAnswering, untilAnswering } from '../../core/stalls.js';
+import { Log } from '../../core/log.js';
 import { PoolMounts } from './pool-mounts.js';
 
 @Injectable()

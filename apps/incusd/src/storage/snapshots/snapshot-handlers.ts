@@ -1,6 +1,6 @@
 import type { View } from '@incus/db/store/store.js';
-import type { RecordHandler } from '../../changes/record-handler.js';
-import type { JournalRecord } from '../../changes/records.js';
+import type { RecordHandler } from '../../core/changes/record-handler.js';
+import type { JournalRecord } from '../../core/changes/records.js';
 
 type Creation = 'instance-snapshot' | 'volume-snapshot';
 type Rename = 'instance-snapshot-rename' | 'volume-snapshot-rename';

@@ -1,9 +1,9 @@
 import type { Fault } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
+import type { Caller } from '../../core/access/caller.js';
 import type { OwnerKey } from '../core/owner-key.js';
-import type { JournalRecord, Place } from '../../changes/records.js';
+import type { JournalRecord, Place } from '../../core/changes/records.js';
 
 /** An instance or a custom volume, as far as its snapshots need to know it. */
 export interface SnapshotOwner {

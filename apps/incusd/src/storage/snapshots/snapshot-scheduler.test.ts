@@ -6,7 +6,7 @@ import type { AbortSignalLike, Clock, ConfirmedMs } from '@incus/base/clock.js';
 import { pino } from 'pino';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../../test/fixtures/until.js';
-import { OperationsService } from '../../operations/operations.service.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
 import { InstanceSnapshotKind } from '../../instances/snapshots/instance-snapshot-kind.js';
 import { VolumeSnapshotKind } from '../volume-snapshots/volume-snapshot-kind.js';
 import type { SnapshotKind } from './snapshot-kind.js';

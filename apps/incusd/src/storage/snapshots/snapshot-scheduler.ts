@@ -2,16 +2,16 @@ import { Inject, Injectable } from '@nestjs/common';
 import { type ConfirmedMs, pastMs } from '@incus/base/clock.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { isHeldByWorkflow } from '@incus/db/repositories/workflows/workflows.repository.js';
-import { Log } from '../../log.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { OperationsService } from '../../operations/operations.service.js';
-import { runScheduled } from '../../operations/scheduled-work.js';
-import { StoreOf } from '../../store.port.js';
+import { Log } from '../../core/log.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
+import { runScheduled } from '../../core/operations/scheduled-work.js';
+import { StoreOf } from '../../core/store.port.js';
 import { isAllowed } from '../core/restrictions.js';
 import type { SnapshotKind, SnapshotOwner } from './snapshot-kind.js';
 import { isScheduled, minuteOf } from './snapshot-schedule.js';
 import { Snapshots } from './snapshots.js';
-import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
+import { type TrustedClock, TrustedClockOf } from '../../core/member/trusted-clock.js';
 
 const MINUTE_MS = 60_000;
 /** At most this many missed minutes are caught up after a suspend or a clock jump. */

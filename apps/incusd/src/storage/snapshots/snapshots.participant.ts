@@ -3,7 +3,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { type Participant, effect, shownVolume } from '../../changes/participant.js';
+import { type Participant, effect, shownVolume } from '../../core/changes/participant.js';
 
 const ofInstance = (view: View, { id, name }: InstanceRecord): string[] =>
   listInstanceSnapshots(view, id).map((one) => `${name}/${one.name}`);

@@ -2,19 +2,19 @@ import { randomBytes } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { expiryAfter, expiryOf } from '@incus/api/values/expiry.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { clock } from '../../clock.js';
-import type { Operation, OperationShown } from '../../operations/operation.js';
-import { OperationsService } from '../../operations/operations.service.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { clock } from '../../core/clock.js';
+import type { Operation, OperationShown } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
+import { StoreOf } from '../../core/store.port.js';
 import { ReservedNames } from '../core/reserved-names.js';
 import type { SnapshotKind, SnapshotOwner, StoredSnapshot, WantedSnapshot } from './snapshot-kind.js';
 import { nextSnapshotName } from './snapshot-name.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
-import type { Step } from '../../changes/step.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
+import type { Step } from '../../core/changes/step.js';
 import { type SnapshotDifference, snapshotTime } from './compare-snapshots.js';
-import { type TrustedClock, TrustedClockOf } from '../../member/trusted-clock.js';
+import { type TrustedClock, TrustedClockOf } from '../../core/member/trusted-clock.js';
 
 /** A snapshot as a request describes it. */
 export interface RequestedSnapshot {

@@ -23,12 +23,12 @@ import {
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { CopySource, PoolSpec } from '@incus/drivers/storage/contract/specs.js';
 import type { StorageDriver } from '@incus/drivers/storage/driver.js';
-import type { Caller } from '../../access/caller.js';
-import { demandVolumeFiles, demandVolumeRefresh } from '../../access/referenced-objects.js';
-import { clock } from '../../clock.js';
-import type { Operation } from '../../operations/operation.js';
-import { OperationsService } from '../../operations/operations.service.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { demandVolumeFiles, demandVolumeRefresh } from '../../core/access/referenced-objects.js';
+import { clock } from '../../core/clock.js';
+import type { Operation } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
+import { StoreOf } from '../../core/store.port.js';
 import { checkFree, findVolume, removeWithSnapshots, requestedContent, volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { compareSnapshots, NO_DIFFERENCE } from '../snapshots/compare-snapshots.js';
 import { Snapshots } from '../snapshots/snapshots.js';
@@ -45,7 +45,7 @@ import { validateChanges } from '@incus/api/values/stored-values.js';
 import { reconcileVolumeSize } from '../core/disk-size-setting.js';
 import { refuseDependent } from '../core/dependent-rules.js';
 import { knownConfig } from '../core/known-config.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
 import { countedSizeStep } from '../core/counted-size.js';
 
 /** What is copied: a volume, or one of its snapshots. */

@@ -12,10 +12,10 @@ import {
   moveStorageVolume,
 } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View, Tx } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { demandInProject } from '../../access/authorizer.js';
-import { demandVolumeFiles } from '../../access/referenced-objects.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { demandInProject } from '../../core/access/authorizer.js';
+import { demandVolumeFiles } from '../../core/access/referenced-objects.js';
+import { StoreOf } from '../../core/store.port.js';
 import { checkFree, findVolume } from '../custom-volumes/custom-volumes.js';
 import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
@@ -27,8 +27,8 @@ import { refuseDependent, requireFitToDepend } from '../core/dependent-rules.js'
 import { requireReachedAt } from '@incus/db/repositories/admission/volume-identity.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { type Change, effect, shownVolume } from '../../changes/participant.js';
-import { Participants } from '../../changes/participants.js';
+import { type Change, effect, shownVolume } from '../../core/changes/participant.js';
+import { Participants } from '../../core/changes/participants.js';
 
 export interface VolumeMovePlan {
   readonly from: StorageVolumeRecord;

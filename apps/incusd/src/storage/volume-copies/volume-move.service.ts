@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { StorageVolumePost } from '@incus/api/storage/storage-volume.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
-import type { Caller } from '../../access/caller.js';
-import type { Operation } from '../../operations/operation.js';
-import { OperationsService } from '../../operations/operations.service.js';
+import type { Caller } from '../../core/access/caller.js';
+import type { Operation } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
 import { ExportFiles } from '../exports/export-files.js';
 import { volumeOwner } from '../core/owner-key.js';
 import type { NamedVolume } from '../core/volume-names.js';
@@ -11,7 +11,7 @@ import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';
 import { type VolumeMovePlan, VolumeMovePlanner } from './volume-move-planner.js';
 import { VolumeMover } from './volume-mover.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
 
 /** Renames custom volumes, and moves them to a different project or pool. Their snapshots, backups and users follow. */
 @Injectable()

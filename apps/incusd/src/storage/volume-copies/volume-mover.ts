@@ -2,8 +2,8 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { StoreOf } from '../../core/store.port.js';
 import { ExportFiles } from '../exports/export-files.js';
 import { volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
@@ -11,7 +11,7 @@ import { VolumeCopyService } from './volume-copy.service.js';
 import { refOf, volumePlace } from '../core/volume-names.js';
 import { volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
 import { type VolumeMovePlan, VolumeMovePlanner } from './volume-move-planner.js';
-import type { Step } from '../../changes/step.js';
+import type { Step } from '../../core/changes/step.js';
 
 /** The steps that move the data, the exports and the rows of a custom volume. The caller holds the locks of both names. */
 @Injectable()

@@ -11,7 +11,7 @@ import type { ExportPlace } from '../core/export-place.js';
 import { volumeOwner } from '../core/owner-key.js';
 import type { ExportKind, PackOrder } from '../exports/export-kind.js';
 import { packVolume } from '../exports/volume-archive.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { activePath } from '../core/usable-pool.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { addressOf, refOf, volumePlace } from '../core/volume-names.js';

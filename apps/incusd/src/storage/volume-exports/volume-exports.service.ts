@@ -4,14 +4,14 @@ import type { StorageVolumeBackup, StorageVolumeBackupPost, StorageVolumeBackups
 import { type BackupRecord, volumeBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { type Caller, link } from '../../access/caller.js';
-import type { Operation, OperationShown } from '../../operations/operation.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import type { Operation, OperationShown } from '../../core/operations/operation.js';
 import { defaultCompression } from '../exports/export-rules.js';
 import { Exports } from '../exports/exports.js';
 import type { DirectDownload } from '../exports/direct-download.js';
 import { StreamedExports } from '../exports/streamed-exports.js';
 import { requireAllowed } from '../core/restrictions.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { findVolume } from '../custom-volumes/custom-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { addressOf, type NamedVolume, projectOfVolume, requireCustom } from '../core/volume-names.js';

@@ -24,14 +24,14 @@ import { checkIso } from '@incus/drivers/image/disks/iso-check.js';
 import { copyDisk } from '@incus/drivers/disk/disk-content.js';
 import { diskBytesOf, requireDisk, type VolumeDisk } from '@incus/drivers/disk/disk-file.js';
 import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
-import { type Caller, link } from '../../access/caller.js';
-import { clock } from '../../clock.js';
-import type { Operation, OperationShown } from '../../operations/operation.js';
-import { stepProgress } from '../../operations/step-progress.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { clock } from '../../core/clock.js';
+import type { Operation, OperationShown } from '../../core/operations/operation.js';
+import { stepProgress } from '../../core/operations/step-progress.js';
 import { Uploads, type UploadWork } from '../exports/uploads.js';
 import { checkBackend, type RestoredVolume, unpackVolume } from '../exports/volume-archive.js';
 import { knownConfig } from '../core/known-config.js';
-import { StoreOf } from '../../store.port.js';
+import { StoreOf } from '../../core/store.port.js';
 import { checkFree, removeWithSnapshots, volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { refOf, specOf } from '../core/volume-names.js';
@@ -41,7 +41,7 @@ import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import type { Undo } from '@incus/base/undo.js';
 import { stat } from '@incus/drivers/host/lanes/files.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
 import { countedSizeStep } from '../core/counted-size.js';
 import { snapshotTime } from '../snapshots/compare-snapshots.js';
 

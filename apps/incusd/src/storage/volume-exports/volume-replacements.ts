@@ -6,11 +6,11 @@ import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage
 import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
-import type { Caller } from '../../access/caller.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
-import type { Generation } from '../../changes/records.js';
-import type { Step } from '../../changes/step.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
+import type { Generation } from '../../core/changes/records.js';
+import type { Step } from '../../core/changes/step.js';
+import { StoreOf } from '../../core/store.port.js';
 import { countedSizeStep } from '../core/counted-size.js';
 import { reconcileVolumeSize } from '../core/disk-size-setting.js';
 import { ForeignObjects } from '../core/foreign-objects.port.js';

@@ -1,5 +1,5 @@
 import { Controller, Inject } from '@nestjs/common';
-import { FilesController } from '../../files/files.controller.js';
+import { FilesController } from '../../core/files/files.controller.js';
 import { VolumeFiles } from './volume-files.js';
 
 @Controller('1.0/storage-pools/:pool/volumes/:type/:volume/files')

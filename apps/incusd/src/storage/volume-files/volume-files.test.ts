@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Event, EventLifecycle } from '@incus/api/server/event.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
-import { type EventHub, EventHubOf } from '../../events/event-hub.js';
+import { type EventHub, EventHubOf } from '../../core/events/event-hub.js';
 
 const BASE = '/1.0/storage-pools/pool/volumes/custom';
 const files = (volume: string, path: string): string => `${BASE}/${volume}/files?path=${path}`;

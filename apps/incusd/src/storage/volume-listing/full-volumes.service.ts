@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import type { StorageVolume, StorageVolumeFull, StorageVolumeState } from '@incus/api/storage/storage-volume.js';
-import type { Caller } from '../../access/caller.js';
-import { type MemberName, MemberNameOf } from '../../member/member-name.js';
+import type { Caller } from '../../core/access/caller.js';
+import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
 import { StorageVolumesService } from '../custom-volumes/storage-volumes.service.js';
 import { VolumeExportsService } from '../volume-exports/volume-exports.service.js';
 import type { NamedVolume } from '../core/volume-names.js';

@@ -14,13 +14,13 @@ import {
   type StorageVolumeRecord,
 } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { demandVolumeFiles } from '../../access/referenced-objects.js';
-import { ServerCertificate } from '../../member/certificate.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import type { Operation } from '../../operations/operation.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { demandVolumeFiles } from '../../core/access/referenced-objects.js';
+import { ServerCertificate } from '../../core/member/certificate.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import type { Operation } from '../../core/operations/operation.js';
+import { StoreOf } from '../../core/store.port.js';
 import { addressOf, type NamedVolume } from '../core/volume-names.js';
 import { type IncomingMove, VolumeSinkService } from './volume-sink.service.js';
 

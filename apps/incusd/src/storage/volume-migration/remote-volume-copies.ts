@@ -9,14 +9,14 @@ import { effectiveProject } from '@incus/db/repositories/projects/projects.repos
 import { findRemoteVolume, sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { findStorageVolume, type VolumeKey } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { demandVolumeFiles, demandVolumeRefresh } from '../../access/referenced-objects.js';
-import { type Peers, PeersOf } from '../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../member/this-member.js';
-import { takeFromOffline } from '../../member/volume-holders.js';
-import type { Operation } from '../../operations/operation.js';
-import { OperationsService } from '../../operations/operations.service.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { demandVolumeFiles, demandVolumeRefresh } from '../../core/access/referenced-objects.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { takeFromOffline } from '../../core/member/volume-holders.js';
+import type { Operation } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
+import { StoreOf } from '../../core/store.port.js';
 
 /** Copies from and to remote pools. The router cannot send them to the holder of a volume, because only the body names it. */
 @Injectable()

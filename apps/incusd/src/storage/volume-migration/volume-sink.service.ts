@@ -24,16 +24,16 @@ import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js'
 import type { MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
 import { suitableTypes, type TransferScope } from '@incus/drivers/storage/contract/transfers.js';
 import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
-import { type Caller, link } from '../../access/caller.js';
-import { demandVolumeRefresh } from '../../access/referenced-objects.js';
-import { clock } from '../../clock.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { demandVolumeRefresh } from '../../core/access/referenced-objects.js';
+import { clock } from '../../core/clock.js';
 import type { MigrationIndex } from '../migration/migration-index.js';
 import { dialledOperation, type MigrationLink } from '../migration/migration-link.js';
 import { Migrations } from '../migration/migrations.js';
 import { acceptOffer, offeredSnapshots } from '../migration/negotiation.js';
 import { progressOn } from '../migration/transfer-progress.js';
-import type { Operation } from '../../operations/operation.js';
-import { StoreOf } from '../../store.port.js';
+import type { Operation } from '../../core/operations/operation.js';
+import { StoreOf } from '../../core/store.port.js';
 import { knownConfig } from '../core/known-config.js';
 import { compareSnapshots, NO_DIFFERENCE, snapshotTime } from '../snapshots/compare-snapshots.js';
 import { Snapshots } from '../snapshots/snapshots.js';
@@ -50,7 +50,7 @@ import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/projec
 import type { Undo } from '@incus/base/undo.js';
 import { reconcileVolumeSize } from '../core/disk-size-setting.js';
 import { refuseDependent } from '../core/dependent-rules.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
 import { countedSizeStep } from '../core/counted-size.js';
 
 type Arriving = Omit<NewStorageVolumeSnapshot, 'volumeId' | 'config' | 'description'>;

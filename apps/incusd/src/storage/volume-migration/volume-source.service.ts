@@ -11,14 +11,14 @@ import type { VolumeBackupConfig } from '@incus/drivers/documents/backup-index.j
 import { diskBytesIn } from '@incus/drivers/disk/disk-file.js';
 import type { MigratedSnapshot } from '@incus/drivers/storage/transport/migration-messages.js';
 import { suitableTypes } from '@incus/drivers/storage/contract/transfers.js';
-import { type Caller, link } from '../../access/caller.js';
-import { demandVolumeFiles } from '../../access/referenced-objects.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { demandVolumeFiles } from '../../core/access/referenced-objects.js';
 import { dialledOperation, type MigrationLink } from '../migration/migration-link.js';
 import { Migrations } from '../migration/migrations.js';
 import { offerVolume } from '../migration/negotiation.js';
 import { progressOn } from '../migration/transfer-progress.js';
-import type { Operation } from '../../operations/operation.js';
-import { StoreOf } from '../../store.port.js';
+import type { Operation } from '../../core/operations/operation.js';
+import { StoreOf } from '../../core/store.port.js';
 import { findVolume } from '../custom-volumes/custom-volumes.js';
 import { activePath, type UsablePool } from '../core/usable-pool.js';
 import { PoolMounts } from '../pools/pool-mounts.js';

@@ -12,8 +12,8 @@ import {
 } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import { findVolumeById, listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
-import type { Caller } from '../../access/caller.js';
-import { StoreOf } from '../../store.port.js';
+import type { Caller } from '../../core/access/caller.js';
+import { StoreOf } from '../../core/store.port.js';
 import { volumeOwner } from '../core/owner-key.js';
 import type { ExpiringSnapshot, SnapshotKind, StoredSnapshot, WantedSnapshot, SnapshotChange } from '../snapshots/snapshot-kind.js';
 import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
@@ -22,7 +22,7 @@ import { refOf } from '../core/volume-names.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { snapshotRef, volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
 import { refuseDependent, refuseInstanceSnapshot } from '../core/dependent-rules.js';
-import type { CustomVolume, JournalRecord } from '../../changes/records.js';
+import type { CustomVolume, JournalRecord } from '../../core/changes/records.js';
 import type { SnapshotDifference } from '../snapshots/compare-snapshots.js';
 
 export const snapshotRecord = (volume: CustomVolume, { name: snapshot, newName }: Omit<SnapshotChange, 'action'>): JournalRecord =>

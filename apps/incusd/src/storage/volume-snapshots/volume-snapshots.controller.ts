@@ -8,10 +8,10 @@ import {
   StorageVolumeSnapshotPutSchema,
   StorageVolumeSnapshotsPostSchema,
 } from '@incus/api/storage/storage-volume.schema.js';
-import { type Caller, DEFAULT_PROJECT, link } from '../../access/caller.js';
-import { mergePatch } from '../../http/patch.js';
-import { accepted, checkIfMatch, type Reply, sync } from '../../http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../http/request.js';
+import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { mergePatch } from '../../core/http/patch.js';
+import { accepted, checkIfMatch, type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../core/http/request.js';
 import { etagOfVolumeSnapshot } from '../custom-volumes/volume-snapshot-render.js';
 import { VolumeSourceService } from '../volume-migration/volume-source.service.js';
 import type { NamedVolume } from '../core/volume-names.js';

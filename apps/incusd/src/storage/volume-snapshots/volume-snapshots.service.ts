@@ -18,11 +18,11 @@ import {
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View, Tx } from '@incus/db/store/store.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
-import { type Caller, link } from '../../access/caller.js';
-import { lifecycleEvent } from '../../events/event-hub.js';
-import type { Operation, OperationShown } from '../../operations/operation.js';
-import { OperationsService } from '../../operations/operations.service.js';
-import { StoreOf } from '../../store.port.js';
+import { type Caller, link } from '../../core/access/caller.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
+import type { Operation, OperationShown } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
+import { StoreOf } from '../../core/store.port.js';
 import { requireAllowed } from '../core/restrictions.js';
 import { Snapshots } from '../snapshots/snapshots.js';
 import { findVolume } from '../custom-volumes/custom-volumes.js';
@@ -33,9 +33,9 @@ import { VolumeSnapshotKind } from './volume-snapshot-kind.js';
 import { renderListedSnapshot, renderVolumeSnapshot, snapshotRef } from '../custom-volumes/volume-snapshot-render.js';
 import { reconcileVolumeSize } from '../core/disk-size-setting.js';
 import { refuseInstanceSnapshot } from '../core/dependent-rules.js';
-import { ChangeRunner } from '../../changes/change-runner.js';
+import { ChangeRunner } from '../../core/changes/change-runner.js';
 import { countedSizeStep } from '../core/counted-size.js';
-import { effect, shownVolume } from '../../changes/participant.js';
+import { effect, shownVolume } from '../../core/changes/participant.js';
 
 interface Found {
   readonly volume: StorageVolumeRecord;

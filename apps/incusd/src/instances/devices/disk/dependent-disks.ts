@@ -10,7 +10,7 @@ import { effectiveProject } from '@incus/db/repositories/projects/projects.repos
 import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { DEFAULT_PROJECT } from '../../../access/caller.js';
+import { DEFAULT_PROJECT } from '../../../core/access/caller.js';
 import { requireFitToDepend } from '../../../storage/core/dependent-rules.js';
 import type { AdmissionRequest, DeviceOwner, MemberServices } from '../device-type.js';
 

@@ -7,7 +7,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { CephfsDirectory, MadeSource, Ownership, Subdirectory, Tmpfs } from '@incus/drivers/instance/spec/made-source.js';
-import { instanceKey } from '../../../access/qualified-names.js';
+import { instanceKey } from '../../../core/access/qualified-names.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { chosenOwnership, rootOwnership } from './initial-ownership.js';

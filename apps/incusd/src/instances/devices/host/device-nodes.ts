@@ -11,7 +11,7 @@ import { nodeMount, withShadows } from '@incus/drivers/instance/spec/device-node
 import type { IdRange } from '@incus/drivers/instance/spec/id-range.js';
 import type { DeviceNode } from '@incus/drivers/instance/spec/made-source.js';
 import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
-import { instanceKey } from '../../../access/qualified-names.js';
+import { instanceKey } from '../../../core/access/qualified-names.js';
 import { type DeviceEntry, devicesOfType } from '../../core/device-selectors.js';
 import { followsHardware, hardwareDevices, hardwareFiles } from './host-hardware.js';
 import { statSource } from './stat-source.js';

@@ -6,7 +6,7 @@ import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js
 import { pciSpecs } from '@incus/drivers/instance/spec/host-device.js';
 import { DaemonSlice } from '../../../../../../test/fixtures/daemon-slice.js';
 import { FakeHardware } from '../../../../../../test/fixtures/hardware.js';
-import { type InstanceDrivers, InstanceDriversOf } from '../../../drivers/instance-drivers.port.js';
+import { type InstanceDrivers, InstanceDriversOf } from '../../drivers/instance-drivers.port.js';
 
 let slice: DaemonSlice;
 beforeAll(async () => {

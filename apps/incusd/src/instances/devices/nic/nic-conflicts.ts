@@ -9,7 +9,7 @@ import type { View } from '@incus/db/store/store.js';
 import { formatIp, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { isUsableMac } from '@incus/drivers/network/mesh/mesh-macs.js';
 import { addressInUse, reservedMac } from '../../../networks/mesh/port-allocator.js';
-import { DEFAULT_PROJECT } from '../../../access/caller.js';
+import { DEFAULT_PROJECT } from '../../../core/access/caller.js';
 import { type DeviceEntry, devicesOfType } from '../../core/device-selectors.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { withoutPrefix } from '@incus/api/devices/nic-checks.js';

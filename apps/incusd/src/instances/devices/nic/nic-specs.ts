@@ -15,7 +15,7 @@ import { chooseCard } from '@incus/drivers/instance/nics/sriov-cards.js';
 import { freeFunctions } from '@incus/drivers/instance/nics/virtual-functions.js';
 import { parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { portName } from '@incus/drivers/network/ovn/ovn-names.js';
-import type { Settings } from '../../../config/settings.js';
+import type { Settings } from '../../../core/config/settings.js';
 import { VirtualFunctionAllocator } from './virtual-function-allocator.js';
 import { attachedNics, nicNames } from './nic-selectors.js';
 import { cardKey } from './nic-volatile.js';

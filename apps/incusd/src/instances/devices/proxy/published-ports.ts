@@ -5,7 +5,7 @@ import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { conflict } from '@incus/base/fault.js';
 import { parseIp } from '@incus/drivers/network/addresses/ip-address.js';
-import type { HostPort } from '../../../member/host-port.js';
+import type { HostPort } from '../../../core/member/host-port.js';
 import { isWildcard, listensBesideDns } from './listen-addresses.js';
 
 export interface PortSpan {

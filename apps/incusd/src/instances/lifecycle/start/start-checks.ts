@@ -3,14 +3,14 @@ import { Fault } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { replicasOf } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { StoreOf } from '../../../store.port.js';
+import { StoreOf } from '../../../core/store.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { checkDevicesAtStart } from '../../devices/device-rules.js';
 import { requireDescribable } from '../../listing/backup-description.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { PowerMachine } from '../power-machine.js';
-import { Journal } from '../../../changes/journal.js';
-import { moveSubject } from '../../../changes/records.js';
+import { Journal } from '../../../core/changes/journal.js';
+import { moveSubject } from '../../../core/changes/records.js';
 
 /** Decides whether an instance may start now. */
 @Injectable()

@@ -5,10 +5,10 @@ import { type InstanceRecord, patchInstanceConfig, touchInstance } from '@incus/
 import { socketIdsOf } from '@incus/db/repositories/instances/socket-ids.repository.js';
 import { sharesReplicatedVolume } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../../access/caller.js';
-import { clock } from '../../../clock.js';
-import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
-import { StoreOf } from '../../../store.port.js';
+import type { Caller } from '../../../core/access/caller.js';
+import { clock } from '../../../core/clock.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
+import { StoreOf } from '../../../core/store.port.js';
 import { eventOf } from '../../core/instance-events.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { idmapJson } from '../../id-maps/id-map-json.js';

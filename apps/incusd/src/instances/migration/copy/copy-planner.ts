@@ -12,10 +12,10 @@ import type { ProfileDefinition } from '@incus/db/repositories/projects/profiles
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { getStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { Caller } from '../../../access/caller.js';
-import { demandReferences } from '../../../access/referenced-objects.js';
+import type { Caller } from '../../../core/access/caller.js';
+import { demandReferences } from '../../../core/access/referenced-objects.js';
 import { InstanceVolumes } from '../../../storage/instance-volumes/instance-volumes.port.js';
-import { StoreOf } from '../../../store.port.js';
+import { StoreOf } from '../../../core/store.port.js';
 import { ConfigChecks } from '../../admission/config-checks.js';
 import { withTrustedVolatile } from '../../admission/guarded-volatile.js';
 import { withOwnIdentity } from '../../core/own-identity.js';

@@ -6,7 +6,7 @@ import { splitSnapshotName } from '@incus/api/values/names.js';
 import { getInstanceSnapshot, type InstanceSnapshotRecord } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import type { Caller } from '../../../access/caller.js';
+import type { Caller } from '../../../core/access/caller.js';
 import { APPLICATION_KEY, IMAGE_CONFIG_KEY } from '@incus/api/instances/oci-config.js';
 
 /** The instance or snapshot that is copied. */

@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
-import { type Caller, link } from '../../../access/caller.js';
-import { demandInstanceFiles } from '../../../access/referenced-objects.js';
-import type { Operation } from '../../../operations/operation.js';
-import { OperationsService } from '../../../operations/operations.service.js';
+import { type Caller, link } from '../../../core/access/caller.js';
+import { demandInstanceFiles } from '../../../core/access/referenced-objects.js';
+import type { Operation } from '../../../core/operations/operation.js';
+import { OperationsService } from '../../../core/operations/operations.service.js';
 import { followingDependents } from '../../../storage/core/dependent-rules.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { rootDisk } from '../../core/device-selectors.js';

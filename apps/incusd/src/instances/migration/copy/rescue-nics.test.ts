@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
-import { failoverName } from '../../../replication/core/volume-trees.js';
+import { failoverName } from '../../../protection/replication/core/volume-trees.js';
 import type { CopySource } from './copy-source.js';
 import { rescueNics } from './rescue-nics.js';
 

@@ -9,7 +9,7 @@ import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/in
 import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import { getStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
-import type { Caller } from '../../../access/caller.js';
+import type { Caller } from '../../../core/access/caller.js';
 import {
   type CopiedVolume,
   type CopyOptions,
@@ -17,7 +17,7 @@ import {
   InstanceVolumeSnapshots,
 } from '../../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import type { InstanceVolume } from '../../../storage/instance-volumes/instance-volumes.port.js';
-import { StoreOf } from '../../../store.port.js';
+import { StoreOf } from '../../../core/store.port.js';
 import type { DescribedVolume } from '../../../storage/migration/migration-index.js';
 import { IdMaps } from '../../id-maps/id-maps.js';
 import { RunningCopies } from '../../snapshots/running-copies.js';
@@ -27,7 +27,7 @@ import type { Arrivals } from '../../../storage/dependents/dependent-arrivals.js
 import { DependentCopies, planDependentCopies } from '../../../storage/dependents/dependent-copies.js';
 import type { DependentOwner } from '@incus/db/repositories/storage/dependent-volumes.js';
 import { isTrue } from '@incus/api/values/go-text.js';
-import type { Disk } from '../../../stalls.js';
+import type { Disk } from '../../../core/stalls.js';
 
 /** What is copied from a source, read while holding the source's lock. */
 export interface VolumeCopy {

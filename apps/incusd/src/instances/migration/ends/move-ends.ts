@@ -4,20 +4,20 @@ import { findInstance } from '@incus/db/repositories/instances/instances.reposit
 import { isLeftToReplication } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { canMoveLive } from '@incus/drivers/instance/capabilities/live-migration.js';
-import { clock } from '../../../clock.js';
-import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
+import { clock } from '../../../core/clock.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { instancePlace } from '../../../storage/core/export-place.js';
 import { ExportFiles } from '../../../storage/exports/export-files.js';
 import { type InstanceVolume, InstanceVolumes } from '../../../storage/instance-volumes/instance-volumes.port.js';
-import { StoreOf } from '../../../store.port.js';
+import { StoreOf } from '../../../core/store.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { attachedVolumes } from '../../devices/disk/disk-selectors.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
-import { ChangeRunner } from '../../../changes/change-runner.js';
-import { Journal } from '../../../changes/journal.js';
-import { reconciling } from '../../../changes/record-handler.js';
-import { type JournalRecord, type RootVolume, instanceSubject, moveSubject } from '../../../changes/records.js';
-import { Recovery } from '../../../changes/recovery.js';
+import { ChangeRunner } from '../../../core/changes/change-runner.js';
+import { Journal } from '../../../core/changes/journal.js';
+import { reconciling } from '../../../core/changes/record-handler.js';
+import { type JournalRecord, type RootVolume, instanceSubject, moveSubject } from '../../../core/changes/records.js';
+import { Recovery } from '../../../core/changes/recovery.js';
 import { volumeAt } from '../../core/root-volume.js';
 
 /** The prefix of the token of a live migration between servers, while the VM belongs to the other server. */

@@ -17,7 +17,7 @@ import {
   type LocalCopyOrder,
   type ResumeOrder,
 } from '@incus/drivers/instance/capabilities/live-migration.js';
-import { clock } from '../../../clock.js';
+import { clock } from '../../../core/clock.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { devicesOfType, rootDisk } from '../../core/device-selectors.js';
 import { driverRef } from '../../core/driver-ref.js';
@@ -27,10 +27,10 @@ import { SpecBuilder } from '../../spec/spec-builder.js';
 import { configChanges, withSocketId } from '../../spec/volatile-keys.js';
 import { withConfig } from '../../core/with-config.js';
 import { hostNameKeys } from '../../devices/nic/nic-volatile.js';
-import { type Peers, PeersOf } from '../../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
+import { type Peers, PeersOf } from '../../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { type InstanceVolume, InstanceVolumes } from '../../../storage/instance-volumes/instance-volumes.port.js';
-import { StoreOf } from '../../../store.port.js';
+import { StoreOf } from '../../../core/store.port.js';
 import { liveStream } from './live-connections.js';
 import { liveMigration } from './live-migration.js';
 

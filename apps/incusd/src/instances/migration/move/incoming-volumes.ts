@@ -6,15 +6,15 @@ import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume
 import type { Store } from '@incus/db/store/store.js';
 import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { IdMaps } from '../../id-maps/id-maps.js';
-import { instanceKey } from '../../../access/qualified-names.js';
+import { instanceKey } from '../../../core/access/qualified-names.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { InstanceVolumeTransfers } from '../../../storage/instance-volumes/instance-volume-transfers.port.js';
 import type { InstanceVolume } from '../../../storage/instance-volumes/instance-volumes.port.js';
-import { StoreOf } from '../../../store.port.js';
+import { StoreOf } from '../../../core/store.port.js';
 import { agreeOn, type Offer } from './move-protocol.js';
 import { MoveEnds } from '../ends/move-ends.js';
 import type { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
-import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 
 export interface ArrivalPlan {
   readonly instance: InstanceRecord;

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { notFound } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import type { Caller } from '../../../access/caller.js';
+import type { Caller } from '../../../core/access/caller.js';
 import type { InstanceMover } from '../../core/instance-move.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { afterRestart } from '../../lifecycle/failed-restart.js';

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { faultFrom } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import type { Caller } from '../../../access/caller.js';
+import type { Caller } from '../../../core/access/caller.js';
 import { LocalMove } from './local-move.js';
 import { MoveCleanup } from './move-cleanup.js';
 import { MoveDeparture } from './move-departure.js';
@@ -10,7 +10,7 @@ import { type MoveOptions, MovePlanner, type PlannedMove, requireMovableDependen
 import { MoveRecords } from './move-records.js';
 import type { Store } from '@incus/db/store/store.js';
 import { demandDependentMoves } from '../../../storage/dependents/dependent-moves.js';
-import { StoreOf } from '../../../store.port.js';
+import { StoreOf } from '../../../core/store.port.js';
 
 /** Plans a move, carries it out by its route, and cleans up. It neither stops nor starts the instance. */
 @Injectable()

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault } from '@incus/base/fault.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
-import type { Caller } from '../../../access/caller.js';
+import type { Caller } from '../../../core/access/caller.js';
 import { InstanceVolumeTransfers } from '../../../storage/instance-volumes/instance-volume-transfers.port.js';
 import { instancePlace } from '../../../storage/core/export-place.js';
 import { ExportFiles } from '../../../storage/exports/export-files.js';

@@ -5,7 +5,7 @@ import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { InstanceDevices } from '../../devices/instance-devices.js';
 import type { LiveConnections } from '../live/live-connections.js';
 import { LiveMoves } from '../live/live-moves.service.js';
-import { Log } from '../../../log.js';
+import { Log } from '../../../core/log.js';
 import type { Offer } from './move-protocol.js';
 import { MoveEnds, moveEnd } from '../ends/move-ends.js';
 import type { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';

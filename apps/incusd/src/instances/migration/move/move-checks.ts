@@ -5,17 +5,17 @@ import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/in
 import { findNodeById, getNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isWitness, witnessHoldsNo } from '@incus/db/repositories/cluster/witnesses.js';
-import { instanceMoved } from '../../../member/instance-moved.js';
-import { type Peers, PeersOf } from '../../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
-import { StoreOf } from '../../../store.port.js';
+import { instanceMoved } from '../../../core/member/instance-moved.js';
+import { type Peers, PeersOf } from '../../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
+import { StoreOf } from '../../../core/store.port.js';
 import { ForeignObjects } from '../../../storage/core/foreign-objects.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { refuseProtectedStart } from '../../core/security-keys.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { LiveMoves } from '../live/live-moves.service.js';
 import { type MoveOptions, moveOf } from './move-planner.js';
-import { Participants } from '../../../changes/participants.js';
+import { Participants } from '../../../core/changes/participants.js';
 
 /** Refuses moves that cannot work, before the instance is stopped or anything is copied. */
 @Injectable()

@@ -4,15 +4,15 @@ import type { InstanceMove } from '@incus/db/repositories/instances/instance-mov
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
-import { StoreOf } from '../../../store.port.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
+import { StoreOf } from '../../../core/store.port.js';
 import { ConfigChecks } from '../../admission/config-checks.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { ClusterCpus } from '../../placement/cluster-cpus.service.js';
 import { type Changes, planRelocation, type Relocation } from '../../placement/relocation-plan.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
-import type { Caller } from '../../../access/caller.js';
-import type { Change, ChangeDetails } from '../../../changes/participant.js';
+import type { Caller } from '../../../core/access/caller.js';
+import type { Change, ChangeDetails } from '../../../core/changes/participant.js';
 import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
 import { HostPaths } from '../../devices/host-paths.js';
 

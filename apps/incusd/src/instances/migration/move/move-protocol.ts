@@ -3,7 +3,7 @@ import { Fault, type FaultKind, publicMessageOf } from '@incus/base/fault.js';
 import { receiveDocument } from '@incus/drivers/storage/transport/channel.js';
 import type { Channel } from '@incus/drivers/storage/transport/channel.js';
 import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
-import { within } from '../../../deadline.js';
+import { within } from '../../../core/deadline.js';
 
 /**
  * The messages of a move between two members, on one websocket: the offer, its answer, the volume, the report of its arrival, and the

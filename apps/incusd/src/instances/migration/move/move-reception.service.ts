@@ -5,9 +5,9 @@ import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js
 import type { Store } from '@incus/db/store/store.js';
 import { receiveDocument, sendDocument } from '@incus/drivers/storage/transport/channel.js';
 import { LiveConnections } from '../live/live-connections.js';
-import { type Peers, PeersOf } from '../../../member/peers.js';
-import { Log } from '../../../log.js';
-import { StoreOf } from '../../../store.port.js';
+import { type Peers, PeersOf } from '../../../core/member/peers.js';
+import { Log } from '../../../core/log.js';
+import { StoreOf } from '../../../core/store.port.js';
 import { OfferSchema, refusalOf } from './move-protocol.js';
 import { watchPeer } from './peer-watch.js';
 import { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';

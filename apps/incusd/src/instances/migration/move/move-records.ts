@@ -9,13 +9,13 @@ import {
 import { updateInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import { withConfig } from '../../core/with-config.js';
-import type { Caller } from '../../../access/caller.js';
+import type { Caller } from '../../../core/access/caller.js';
 import { InstanceVolumeSnapshots } from '../../../storage/instance-volumes/instance-volume-snapshots.port.js';
-import { StoreOf } from '../../../store.port.js';
+import { StoreOf } from '../../../core/store.port.js';
 import { eventOf } from '../../core/instance-events.js';
 import { requireMovePlacement } from '../../core/placement-rules.js';
 import { type PlannedMove, moveOf } from './move-planner.js';
-import { Participants } from '../../../changes/participants.js';
+import { Participants } from '../../../core/changes/participants.js';
 
 /** The transactions of a move. Committing a move and calling it off delete the same row, so only one of them succeeds. */
 @Injectable()

@@ -1,5 +1,5 @@
-import type { UpgradeRoute } from '../../../http/upgrades.js';
-import { INTERNAL_SOCKETS } from '../../../member/internal-calls.js';
+import type { UpgradeRoute } from '../../../core/http/upgrades.js';
+import { INTERNAL_SOCKETS } from '../../../core/member/internal-calls.js';
 import type { LiveConnections } from '../live/live-connections.js';
 import type { MoveReception } from './move-reception.service.js';
 

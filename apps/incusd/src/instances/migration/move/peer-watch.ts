@@ -1,6 +1,6 @@
 import { Fault } from '@incus/base/fault.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import type { Peers } from '../../../member/peers.js';
+import type { Peers } from '../../../core/member/peers.js';
 import type { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
 
 /** A short outage does not abort a transfer, which would have to start from the beginning. */

@@ -6,17 +6,17 @@ import { findInstanceById, type InstanceRecord, updateInstance } from '@incus/db
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { Caller } from '../../../access/caller.js';
-import type { MemberRequest } from '../../../member/member-client.js';
-import { type Peers, PeersOf } from '../../../member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
-import { Retries } from '../../../retries.js';
-import { StoreOf } from '../../../store.port.js';
+import type { Caller } from '../../../core/access/caller.js';
+import type { MemberRequest } from '../../../core/member/member-client.js';
+import { type Peers, PeersOf } from '../../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
+import { Retries } from '../../../core/retries.js';
+import { StoreOf } from '../../../core/store.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { PLAIN_START } from '../../lifecycle/power-actions.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { MoveRestarts } from './move-restarts.js';
-import { isUnanswered } from '../../../member/unanswered.js';
+import { isUnanswered } from '../../../core/member/unanswered.js';
 
 /** The target's start may include a snapshot. */
 const START_MS = 600_000;

@@ -16,9 +16,9 @@ import {
 import { insertVolumeSnapshot } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import { getStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
-import type { Caller } from '../../../access/caller.js';
+import type { Caller } from '../../../core/access/caller.js';
 import { InstanceVolumeSnapshots } from '../../../storage/instance-volumes/instance-volume-snapshots.port.js';
-import { StoreOf } from '../../../store.port.js';
+import { StoreOf } from '../../../core/store.port.js';
 import { eventOf } from '../../core/instance-events.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { adoptedConfig } from '../../core/own-identity.js';
@@ -31,8 +31,8 @@ import { InstanceSnapshotKind } from '../../snapshots/instance-snapshot-kind.js'
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import { DiskSizes } from '../../guest/disk-sizes.js';
 import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
-import { ChangeRunner } from '../../../changes/change-runner.js';
-import type { Step } from '../../../changes/step.js';
+import { ChangeRunner } from '../../../core/changes/change-runner.js';
+import type { Step } from '../../../core/changes/step.js';
 import type { Undo } from '@incus/base/undo.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';

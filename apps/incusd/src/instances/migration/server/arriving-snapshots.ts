@@ -1,7 +1,7 @@
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import type { NewInstanceSnapshot } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { DISK_SIZE_KEY, type MigratedSnapshot, type MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
-import { clock } from '../../../clock.js';
+import { clock } from '../../../core/clock.js';
 import { offeredSnapshots } from '../../../storage/migration/negotiation.js';
 import { type Destination, staysStateful } from '../../core/arriving-state.js';
 import { snapshotTime } from '../../../storage/snapshots/compare-snapshots.js';

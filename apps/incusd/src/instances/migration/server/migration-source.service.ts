@@ -5,11 +5,11 @@ import type { InstancePostTarget } from '@incus/api/instances/instance-migration
 import { CRIU_NONE } from '@incus/drivers/storage/transport/migration-messages.js';
 import { isStream } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { markFileTime } from '@incus/drivers/storage/transport/doubted-files.js';
-import { type Caller, link } from '../../../access/caller.js';
-import { demandInstanceFiles } from '../../../access/referenced-objects.js';
-import { clock } from '../../../clock.js';
-import { within } from '../../../deadline.js';
-import type { Operation } from '../../../operations/operation.js';
+import { type Caller, link } from '../../../core/access/caller.js';
+import { demandInstanceFiles } from '../../../core/access/referenced-objects.js';
+import { clock } from '../../../core/clock.js';
+import { within } from '../../../core/deadline.js';
+import type { Operation } from '../../../core/operations/operation.js';
 import { InstanceVolumeTransfers } from '../../../storage/instance-volumes/instance-volume-transfers.port.js';
 import { dialledOperation, type MigrationLink } from '../../../storage/migration/migration-link.js';
 import { Migrations } from '../../../storage/migration/migrations.js';

@@ -14,8 +14,8 @@ import type { LiveConnect } from '@incus/drivers/instance/capabilities/live-migr
 import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import { MEMORY } from '@incus/drivers/instance/qemu/migration/live-transfer.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
-import type { Caller } from '../../../access/caller.js';
-import { StoreOf } from '../../../store.port.js';
+import type { Caller } from '../../../core/access/caller.js';
+import { StoreOf } from '../../../core/store.port.js';
 import type { MigrationLink } from '../../../storage/migration/migration-link.js';
 import { EphemeralRemover } from '../../core/ephemeral-remover.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
@@ -26,7 +26,7 @@ import { StopRecords } from '../../lifecycle/stop-records.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { liveStream } from '../live/live-connections.js';
 import { LiveMoves } from '../live/live-moves.service.js';
-import type { RootVolume } from '../../../changes/records.js';
+import type { RootVolume } from '../../../core/changes/records.js';
 
 /**
  * Both ends of the live migration of a VM between servers that share no database. On the control connection:

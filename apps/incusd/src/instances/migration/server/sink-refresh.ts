@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { instanceMoved } from '../../../member/instance-moved.js';
-import type { Caller } from '../../../access/caller.js';
-import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
-import type { Operation } from '../../../operations/operation.js';
+import { instanceMoved } from '../../../core/member/instance-moved.js';
+import type { Caller } from '../../../core/access/caller.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
+import type { Operation } from '../../../core/operations/operation.js';
 import type { MigrationLink } from '../../../storage/migration/migration-link.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { IdMaps } from '../../id-maps/id-maps.js';

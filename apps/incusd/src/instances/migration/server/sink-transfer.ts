@@ -6,10 +6,10 @@ import { effectiveProject, getProject } from '@incus/db/repositories/projects/pr
 import type { Store } from '@incus/db/store/store.js';
 import { CRIU_NONE, type MigrationHeader } from '@incus/drivers/storage/transport/migration-messages.js';
 import type { TransferScope } from '@incus/drivers/storage/contract/transfers.js';
-import type { Operation } from '../../../operations/operation.js';
+import type { Operation } from '../../../core/operations/operation.js';
 import { InstanceVolumeTransfers } from '../../../storage/instance-volumes/instance-volume-transfers.port.js';
 import type { InstanceVolume } from '../../../storage/instance-volumes/instance-volumes.port.js';
-import { StoreOf } from '../../../store.port.js';
+import { StoreOf } from '../../../core/store.port.js';
 import type { DescribedVolume } from '../../../storage/migration/migration-index.js';
 import type { MigrationLink } from '../../../storage/migration/migration-link.js';
 import type { ArrivalSpec } from '../../../storage/migration/migrations.js';

@@ -8,10 +8,10 @@ import {
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { DISK_SIZE_KEY, type MigratedSnapshot } from '@incus/drivers/storage/transport/migration-messages.js';
-import { type ThisMember, ThisMemberOf } from '../../../member/this-member.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { InstanceVolumeTransfers } from '../../../storage/instance-volumes/instance-volume-transfers.port.js';
 import type { InstanceVolume } from '../../../storage/instance-volumes/instance-volumes.port.js';
-import { StoreOf } from '../../../store.port.js';
+import { StoreOf } from '../../../core/store.port.js';
 import type { Offer } from '../../../storage/migration/negotiation.js';
 import { describeForBackup } from '../../listing/backup-description.js';
 import { InstancesService } from '../../listing/instances.service.js';

@@ -1,0 +1,15 @@
+import { Module } from '@nestjs/common';
+import { ClusterModule } from '../cluster.module.js';
+import { ServerModule } from '../../server/server.module.js';
+import { AcmeCertificates } from './acme-certificates.js';
+import { AcmeFiles } from './acme-files.js';
+import { AcmeRenewal } from './acme-renewal.js';
+import { AcmeController } from './acme.controller.js';
+import { ChallengeResponder } from './challenge-responder.js';
+
+@Module({
+  imports: [ClusterModule, ServerModule],
+  controllers: [AcmeController],
+  providers: [AcmeCertificates, AcmeFiles, AcmeRenewal, ChallengeResponder],
+})
+export class AcmeModule {}

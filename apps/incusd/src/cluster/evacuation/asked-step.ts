@@ -1,0 +1,26 @@
+import { invalid } from '@incus/base/fault.js';
+import type { EvacuationStep } from '@incus/scheduler/evacuation.js';
+import type { AskedStep } from '../../core/member/internal-calls.js';
+
+/** Steps of a plan, as the member that carries the plan out asks the one that has the instance for them. */
+
+/** A name of its own: members of an older version refuse it, where they would take the instance for a stopped one. */
+const LIVE_MOVE = 'live-move';
+const REFRESH_MOVE = 'refresh-move';
+
+export const askedOf = (instance: number, step: EvacuationStep): AskedStep => ({
+  instance,
+  kind: step.kind !== 'move' ? step.kind : step.isLive === true ? LIVE_MOVE : step.isRefresh === true ? REFRESH_MOVE : step.kind,
+  grace_ms: step.kind === 'stop' ? step.graceMs : 0,
+  to: step.kind === 'move' ? step.to : '',
+});
+
+/** @throws Fault `invalid` for a kind that this version does not know */
+export function stepOf({ kind, grace_ms: graceMs, to }: AskedStep): EvacuationStep {
+  if (kind === 'stop') return { kind, graceMs };
+  if (kind === 'move') return { kind, to };
+  if (kind === LIVE_MOVE) return { kind: 'move', to, isLive: true };
+  if (kind === REFRESH_MOVE) return { kind: 'move', to, isRefresh: true };
+  if (kind === 'start' || kind === 'stateful-stop') return { kind };
+  throw invalid(`Unknown step ${JSON.stringify(kind)}`);
+}

@@ -1,0 +1,189 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { isFalse, isTrue } from '@incus/api/values/go-text.js';
+import { StatusCode } from '@incus/api/values/envelope.js';
+import type { DevicesMap } from '@incus/api/values/config-map.js';
+import { instancesAwayFrom } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
+import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import { listNodes, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import {
+  type Evacuation,
+  type EvacuationInput,
+  type EvacuationMode,
+  evacuationPlanning,
+  type InstancePlan,
+  type MovableInstance,
+  planEvacuation,
+  planRestore,
+} from '@incus/scheduler/evacuation.js';
+import { labelledOf } from '@incus/scheduler/layout.js';
+import type { Candidate, Wish } from '@incus/scheduler/placement.js';
+import { type Planning, steered, unsteered } from '@incus/scheduler/planner.js';
+import { layoutOf } from '../../instances/core/placement-rules.js';
+import { ClusterCpus } from '../../instances/placement/cluster-cpus.service.js';
+import { hostShutdownMs } from '../../instances/lifecycle/power-actions.js';
+import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
+import { isStartProtected } from '../../instances/core/security-keys.js';
+import { wantsAutostart } from '../../instances/startup/instance-autostart.js';
+import { GROUP_KEY, PlacementFacts } from '../../instances/core/placement-facts.js';
+import { PlacementScriptlet } from '../../instances/placement/placement-scriptlet.js';
+import { RemoteInstances } from '../../instances/listing/remote-instances.service.js';
+import type { RemoteInstance } from '../../core/member/internal-calls.js';
+import { StoreOf } from '../../core/store.port.js';
+import { withReplicas } from './replicated-wish.js';
+import { dependentDisks, isCephfsDisk, isRootDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
+import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
+import { DiskVolumes, volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
+import { portObstacles } from '../../instances/placement/taken-ports.js';
+
+/** Instances as the planners of evacuation, restore and healing look at them. */
+@Injectable()
+export class MovableInstances {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(PlacementFacts) private readonly facts: PlacementFacts,
+    @Inject(PlacementScriptlet) private readonly scriptlet: PlacementScriptlet,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(RemoteInstances) private readonly remote: RemoteInstances,
+    @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
+  ) {}
+
+  /** Those on a member, and where else there is room. */
+  async of(node: NodeRecord): Promise<{ readonly instances: MovableInstance[]; readonly candidates: Candidate[] }> {
+    const records = await this.store.read((view) => listInstancesOfMember(view, node.id));
+    const running = await this.running(records);
+    return this.store.readNow((view) => ({
+      instances: records.map((record) => this.describe(view, record, running.has(record.id))),
+      candidates: this.facts.candidates(view),
+    }));
+  }
+
+  /** Those that left a member when it was evacuated, wherever they are. */
+  async from(node: NodeRecord): Promise<MovableInstance[]> {
+    const records = await this.store.read((view) => instancesAwayFrom(view, node.id).flatMap((id) => findInstanceById(view, id) ?? []));
+    const running = await this.running(records);
+    return this.store.readNow((view) => records.map((record) => this.describe(view, record, running.has(record.id))));
+  }
+
+  /** Adds to each running VM which members lack a CPU flag that it uses. */
+  async withCpuRefusals(instances: readonly MovableInstance[]): Promise<MovableInstance[]> {
+    const live = this.store.readNow((view) =>
+      instances.flatMap(({ id, canMoveLive }) => (canMoveLive ? (findInstanceById(view, id) ?? []) : [])),
+    );
+    const refusals = await this.cpus.refusals(live);
+    return instances.map((instance) => ({ ...instance, cpuRefusals: refusals.get(instance.id) }));
+  }
+
+  /** @param isLost The member is fenced: what stays on it keeps no other instance there. @throws Fault */
+  async plan(given: EvacuationInput, isLost = false): Promise<Evacuation> {
+    const instances = await this.withCpuRefusals(given.instances);
+    const layout = this.store.readNow((view) => layoutOf(view));
+    if (isLost) layout.markLeaving(given.member);
+    const input = { ...given, instances, layout };
+    return this.scriptlet.isSet ? this.decide('evacuation', evacuationPlanning(input)) : planEvacuation(input);
+  }
+
+  /** What the restore of a member does. */
+  async planReturn(node: NodeRecord): Promise<readonly InstancePlan[]> {
+    const [{ instances: here }, gone] = await Promise.all([this.of(node), this.from(node)]);
+    const away = await this.withCpuRefusals(gone);
+    return planRestore({ member: node.name, here, away, layout: this.store.readNow((view) => layoutOf(view)) });
+  }
+
+  /** Completes a plan. The operator's scriptlet, if there is one, says where each instance goes. @throws Fault */
+  async decide<Plan>(reason: 'evacuation' | 'rebalance', planning: Planning<MovableInstance, Plan>): Promise<Plan> {
+    if (!this.scriptlet.isSet) return unsteered(planning);
+    return steered(planning, async ({ subject, members }) => {
+      const record = this.store.readNow((view) => findInstanceById(view, subject.id));
+      if (record === undefined) return undefined;
+      const { name, type, project, expandedConfig: config, expandedDevices: devices } = record;
+      return this.scriptlet.choose({ reason, name, type, project, config, devices }, members);
+    });
+  }
+
+  private async running(records: readonly InstanceRecord[]): Promise<ReadonlySet<number>> {
+    const told: ReadonlyMap<number, RemoteInstance> = await this.remote.ask(records, false);
+    const isUp = ({ id }: InstanceRecord): boolean => {
+      const elsewhere = told.get(id);
+      return elsewhere === undefined ? this.runtime.isRunning(id) : UP.has(elsewhere.code);
+    };
+    return new Set(records.filter(isUp).map((record) => record.id));
+  }
+
+  private describe(view: View, record: InstanceRecord, isRunning: boolean): MovableInstance {
+    const { expandedConfig: config } = record;
+    const { devices, limits: ofReplicas } = withReplicas(view, record);
+    const limits = { ...ofReplicas, ...limitsOfLocalVolumes(view, record) };
+    return {
+      id: record.id,
+      project: record.project,
+      name: record.name,
+      location: record.location,
+      policy: (config['cluster.evacuate'] as EvacuationMode | undefined) ?? 'auto',
+      bound: boundDevice(view, devices),
+      isOnSharedStorage: hasSharedRoot(view, record) && dependentDisks(record.devices).length === 0,
+      isRunning,
+      canMoveLive:
+        isRunning &&
+        record.type === 'virtual-machine' &&
+        isTrue(config['migration.stateful']) &&
+        limits.unfit === undefined &&
+        dependentDisks(record.devices).length === 0,
+      ranBefore: isRunning || config['volatile.last_state.power'] === 'RUNNING',
+      isStartProtected: isStartProtected(record),
+      startsByItself: wantsAutostart(record),
+      graceMs: hostShutdownMs(record),
+      wish: {
+        ...this.facts.wish(view, record.project, {
+          devices: record.expandedDevices,
+          architectures: [record.architecture],
+          group: config[GROUP_KEY] ?? '',
+          labelled: labelledOf(record.project, record.name, config),
+        }),
+        ...limits,
+        takenPorts: portObstacles(view, record),
+      },
+    };
+  }
+}
+
+/** Whether the configuration of an instance on a shared pool lets healing start it on a different member. */
+export function mayLeaveMember(view: View, instance: InstanceRecord): boolean {
+  const policy = instance.expandedConfig['cluster.evacuate'] ?? 'auto';
+  if (policy.endsWith('stop') || limitsOfLocalVolumes(view, instance).unfit !== undefined) return false;
+  return policy !== 'auto' || boundDevice(view, withReplicas(view, instance).devices) === undefined;
+}
+
+const UP: ReadonlySet<number> = new Set([StatusCode.Running, StatusCode.Ready, StatusCode.Frozen]);
+
+function hasSharedRoot(view: View, { nodeId, expandedDevices }: InstanceRecord): boolean {
+  const pool = findStoragePool(view, nodeId, Object.values(expandedDevices).find(isRootDisk)?.['pool'] ?? '');
+  return pool !== undefined && isSharedPool(pool);
+}
+
+/** No kind of move takes a local volume along with an instance on shared storage, whatever its `cluster.evacuate` says. */
+function limitsOfLocalVolumes(view: View, instance: InstanceRecord): Pick<Wish, 'unfit'> {
+  const volumes = new DiskVolumes(view);
+  const [, disk] = volumeDisks(instance.expandedDevices).find(([, one]) => !canFollow(view, one) && volumes.of(instance, one)) ?? [];
+  if (disk === undefined || !hasSharedRoot(view, instance)) return {};
+  const others = listNodes(view).filter(({ id }) => id !== instance.nodeId);
+  return { unfit: new Map(others.map(({ name }) => [name, `does not have its volume ${JSON.stringify(volumeNameOf(disk))}`])) };
+}
+
+/** The first device that exists on this member only, in the contract's order of looking. */
+function boundDevice(view: View, devices: DevicesMap): string | undefined {
+  const name = Object.keys(devices)
+    .sort()
+    .find((device) => !canFollow(view, devices[device] ?? {}));
+  return name === undefined ? undefined : `its device ${JSON.stringify(name)} is bound to the member`;
+}
+
+function canFollow(view: View, device: Readonly<Record<string, string>>): boolean {
+  if (isCephfsDisk(device) || (device['type'] === 'disk' && sharedDriverOf(view, device['pool'] ?? '') !== undefined)) return true;
+  if (device['type'] === 'none' || isTmpfsDisk(device) || (device['type'] === 'disk' && isFalse(device['attached']))) return true;
+  if (device['type'] === 'disk')
+    return device['path'] === '/' || device['source'] === 'cloud-init:config' || device['source'] === 'agent:config';
+  return device['type'] === 'nic' && (device['network'] ?? '') !== '';
+}

@@ -1,0 +1,32 @@
+import type { INestApplication } from '@nestjs/common';
+import { APPLY } from '../stacks/apply/apply.participant.js';
+import { BACKUPS } from '../protection/backups/backups.participant.js';
+import type { Participant } from '../core/changes/participant.js';
+import { instanceDevices } from '../instances/devices/devices.participant.js';
+import { InstanceDevices } from '../instances/devices/instance-devices.js';
+import { EXPORTS } from '../instances/exports/exports.participant.js';
+import { InstanceLogs } from '../instances/logs/instance-logs.js';
+import { instanceLogs } from '../instances/logs/logs.participant.js';
+import { MESH_PORTS } from '../networks/mesh/mesh.participant.js';
+import { REPLICAS } from '../protection/replication/replicas.participant.js';
+import { DependentRemoval } from '../storage/dependents/dependent-removal.js';
+import { DependentRestores } from '../storage/dependents/dependent-restores.js';
+import { dependentVolumes } from '../storage/dependents/dependents.participant.js';
+import { SNAPSHOTS } from '../storage/snapshots/snapshots.participant.js';
+import { HISTORY } from '../monitoring/usage-history/history.participant.js';
+import { GROUP_ROLES } from '../identity/groups/roles.participant.js';
+
+/** Every feature that keeps something about instances or custom volumes. Their locks are taken in this order. */
+export const changeParticipants = (nest: INestApplication): Participant[] => [
+  SNAPSHOTS,
+  EXPORTS,
+  dependentVolumes(nest.get(DependentRemoval), nest.get(DependentRestores)),
+  instanceDevices(nest.get(InstanceDevices)),
+  instanceLogs(nest.get(InstanceLogs)),
+  MESH_PORTS,
+  REPLICAS,
+  BACKUPS,
+  GROUP_ROLES,
+  HISTORY,
+  APPLY,
+];

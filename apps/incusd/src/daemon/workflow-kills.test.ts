@@ -1,0 +1,163 @@
+/** Ends the daemon after each step of each kind of workflow, and checks what the next daemon makes of it. */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { Stack } from '@incus/api/server/stack.js';
+import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { listWorkflows } from '@incus/db/repositories/workflows/workflows.repository.js';
+import { Fault } from '@incus/base/fault.js';
+import { type Answer, DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
+import { markedVma } from '../../../../test/fixtures/images/foreign-guests.js';
+import { quickRepository } from '../../../../test/fixtures/restic-repository.js';
+import { until } from '../../../../test/fixtures/until.js';
+import { type KindName, workflowKinds } from './workflow-kinds.js';
+import type { WorkflowKind } from '../core/workflows/workflow-kind.js';
+
+jest.setTimeout(180_000);
+
+const STACK = '/1.0/x-stacks/shop';
+const VAULT = '/1.0/x-backup-repositories/vault';
+const VOLUMES = '/1.0/storage-pools/pool/volumes/custom';
+
+interface Scenario {
+  readonly prepare?: () => Promise<unknown>;
+  readonly begin: () => Promise<Answer>;
+  /** How the result differs from the stack as it was created, by the last step that was done. */
+  readonly expected: (step: string) => object;
+}
+
+let slice: DaemonSlice;
+
+const done = async (answer: Promise<Answer>): Promise<void> => expect(await slice.outcome(await answer)).toBe('');
+const table = (): string => join(slice.dir, 'storage-pools/pool/custom/default_data/table');
+const stepsOf = (name: KindName): WorkflowKind['steps'] => workflowKinds(slice)[name].steps;
+
+function apply(release: string): Promise<Answer> {
+  const devices = { data: { type: 'disk', pool: 'pool', source: 'data', path: '/data' } };
+  const db = { kind: 'instance', name: 'db', state: 'running', restart: true, config: { 'limits.kernel.nofile': release }, devices };
+  return slice.ask('POST', '/1.0/x-apply', {
+    set: 'compose.shop',
+    merge: true,
+    objects: [{ kind: 'volume', name: 'data', pool: 'pool' }, db],
+  });
+}
+
+async function backUp(): Promise<void> {
+  const url = `${slice.dir}-vault`;
+  await quickRepository(url, 'secret');
+  await slice.ok('POST', '/1.0/x-backup-repositories', { name: 'vault', url, secrets: { password: 'secret' } });
+  await slice.ask('PATCH', '/1.0/instances/db', { config: { 'backups.volumes': 'stack' } });
+  await done(slice.ask('POST', `${VAULT}/backups`, { name: 'db' }));
+}
+
+async function outcome(): Promise<object> {
+  const instances = await slice.ok<Instance[]>('GET', '/1.0/instances?recursion=1');
+  const volumes = await slice.ok<string[]>('GET', VOLUMES);
+  return {
+    status: (await slice.ok<Stack>('GET', STACK)).status,
+    instances: instances.map(({ name, config }) => `${name} ${config['limits.kernel.nofile']}`),
+    volumes: volumes.filter((url) => !url.startsWith(`${VOLUMES}/data/`)),
+    hasCheckpoint: (await slice.ok<string[]>('GET', `${VOLUMES}/data/snapshots`)).some((url) => url.includes('before-update')),
+    data: readFileSync(table(), 'utf8'),
+  };
+}
+
+const AS_CREATED = { status: 'Running', instances: ['db 100'], volumes: [`${VOLUMES}/data`], hasCheckpoint: false, data: 'orders' };
+
+/** A move needs a cluster: see `test/system/stack-workflows.test.ts`. */
+const SCENARIOS: Record<Exclude<KindName, 'move'>, Scenario> = {
+  apply: {
+    begin: () => apply('200'),
+    expected: (step) => (step === 'commit' ? { instances: ['db 200'], hasCheckpoint: true } : {}),
+  },
+  setTask: {
+    begin: () => slice.ask('POST', STACK, { action: 'stop' }),
+    expected: () => ({ status: 'Stopped' }),
+  },
+  rollback: {
+    async prepare() {
+      await done(apply('200'));
+      writeFileSync(table(), 'damaged');
+    },
+    begin: () => slice.ask('POST', STACK, { action: 'rollback' }),
+    expected: (step) => (step === 'plan' ? { instances: ['db 200'], hasCheckpoint: true, data: 'damaged' } : {}),
+  },
+  drill: {
+    prepare: backUp,
+    begin: () => slice.ask('POST', `${VAULT}/drills`, { name: 'db' }),
+    expected: () => ({}),
+  },
+  restore: {
+    prepare: backUp,
+    async begin() {
+      writeFileSync(table(), 'damaged');
+      const [backup] = await slice.ok<RepositoryBackup[]>('GET', `${VAULT}/backups?recursion=1&name=db`);
+      return slice.ask('POST', `${VAULT}/backups/${backup?.id}/restore`, { in_place: true, restart: true });
+    },
+    expected: (step) => (step === 'stop' ? { data: 'damaged' } : {}),
+  },
+  import: {
+    begin: () => slice.ask('POST', '/1.0/instances', markedVma(), { 'content-type': 'application/octet-stream', 'x-incus-name': 'vm' }),
+    expected: () => ({}),
+  },
+};
+
+/** @param begin Its workflow never gets past the step. */
+async function crashAfter(step: WorkflowKind['steps'][number], begin: () => Promise<Answer>): Promise<void> {
+  const work = step.do.bind(step);
+  const reached = new Promise((resolve, reject) => {
+    step.do = (...args) => new Promise(() => void work(...args).then(resolve, reject));
+  });
+  expect((await begin()).error).toBe('');
+  await reached;
+  await slice.crash();
+  slice = await DaemonSlice.start(slice.dir);
+  await until(() => slice.store.readNow(listWorkflows).length === 0, 60_000, `the recovery after ${step.name}`);
+}
+
+beforeEach(async () => {
+  slice = await DaemonSlice.start();
+  await slice.addPool();
+  await done(apply('100'));
+  writeFileSync(table(), 'orders');
+});
+
+afterEach(async () => {
+  await slice.dispose();
+  rmSync(`${slice.dir}-vault`, { recursive: true, force: true });
+});
+
+test.each(Object.entries(SCENARIOS))('%s ends whole after a crash at each step', async (name, { prepare, begin, expected }) => {
+  await prepare?.();
+  for (const index of stepsOf(name as KindName).keys()) {
+    const step = stepsOf(name as KindName)[index]!;
+    await crashAfter(step, begin);
+    expect([step.name, await outcome()]).toEqual([step.name, { ...AS_CREATED, ...expected(step.name) }]);
+  }
+});
+
+test('a rollback that has stopped the services is finished', async () => {
+  await SCENARIOS.rollback.prepare?.();
+  slice.pools.failNext('createSnapshot', new Fault('internal', 'interrupted'));
+  const step = stepsOf('rollback').at(-1)!;
+  const restore = step.do.bind(step);
+  step.do = (...args) => expect(restore(...args)).rejects.toThrow('interrupted');
+  await crashAfter(step, SCENARIOS.rollback.begin);
+  expect(await outcome()).toEqual(AS_CREATED);
+});
+
+test('an update that release 0.3.0 has left is rolled back', async () => {
+  const step = stepsOf('apply').find(({ name }) => name === 'change')!;
+  const change = step.do.bind(step);
+  step.do = async (...args) => {
+    await change(...args);
+    writeFileSync(table(), 'damaged');
+    await slice.store.transaction(async (tx) => {
+      tx.run('UPDATE applied_sets SET (node_id, operation) = (SELECT node_id, operation FROM workflows)');
+      tx.run('DELETE FROM workflows');
+    });
+  };
+  await crashAfter(step, () => apply('200'));
+  expect(await outcome()).toEqual(AS_CREATED);
+});

@@ -1,0 +1,22 @@
+import type { Type } from '@nestjs/common';
+import { ApplyWorkflow } from '../stacks/apply/apply-workflow.js';
+import { SetWorkflows } from '../stacks/apply/run/set-workflows.js';
+import { DrillWorkflow } from '../protection/backups/restoring/drill-workflow.js';
+import { RestoreWorkflow } from '../protection/backups/restoring/restore-workflow.js';
+import { ImportWorkflow } from '../instances/imports/import-workflow.js';
+import { RollbackWorkflow } from '../stacks/rollback-workflow.js';
+import { StackMoves } from '../stacks/stack-moves.js';
+import type { WorkflowKind } from '../core/workflows/workflow-kind.js';
+
+export type KindName = 'apply' | 'setTask' | 'rollback' | 'move' | 'drill' | 'restore' | 'import';
+
+/** Every kind of workflow. `workflow-kills.test.ts` needs a scenario for each. */
+export const workflowKinds = (nest: { get<T>(service: Type<T>): T }): Record<KindName, WorkflowKind> => ({
+  apply: nest.get(ApplyWorkflow).kind,
+  setTask: nest.get(SetWorkflows).task,
+  rollback: nest.get(RollbackWorkflow).kind,
+  move: nest.get(StackMoves).kind,
+  drill: nest.get(DrillWorkflow).kind,
+  restore: nest.get(RestoreWorkflow).kind,
+  import: nest.get(ImportWorkflow).kind,
+});

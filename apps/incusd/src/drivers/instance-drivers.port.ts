@@ -1,6 +1,0 @@
-import type { InstanceDriver } from '@incus/drivers/instance/driver.js';
-import { port } from '../port.js';
-
-/** The drivers of this member by instance type. */
-export type InstanceDrivers = ReadonlyMap<string, InstanceDriver>;
-export const InstanceDriversOf = port('InstanceDrivers');

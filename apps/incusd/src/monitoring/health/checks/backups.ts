@@ -1,0 +1,128 @@
+import { quote } from '@incus/api/values/go-text.js';
+import { link } from '../../../core/access/caller.js';
+import { hasFailed, type ScheduledJob, type UncoveredVolume } from '../facts/backup-facts.js';
+import type { ClusterFacts } from '../facts/cluster-facts.js';
+import { type Check, duration, type Finding, incus, named } from './check.js';
+import { COLLECTION } from '../../../protection/backups/backup-repositories.service.js';
+
+type Volume = Pick<ScheduledJob, 'project' | 'pool' | 'name' | 'member'>;
+
+/** What differs between the types of jobs. */
+interface JobWords {
+  readonly title: string;
+  readonly url: string;
+  readonly run: string;
+}
+
+const repositoryUrl = (name: string): string => link('default', COLLECTION, name);
+const volumeUrl = ({ project, pool, name }: Volume): string => link(project, 'storage-pools', pool, 'volumes', 'custom', name);
+const volumeText = ({ project, pool, name }: Volume): string => `${named(name, project)} of pool ${quote(pool)}`;
+const setOnVolume = ({ project, pool, name, member: target }: Volume, ...keys: string[]): string =>
+  incus('storage volume set', [pool, name, ...keys], { project, target });
+
+export const backups: Check = (facts) => {
+  const { repositories, jobs, uncovered } = facts.repositoryBackups;
+  const damaged = repositories.filter(({ damage }) => damage !== '');
+  const isOfDamage = ({ type, repository }: ScheduledJob): boolean =>
+    (type === 'verify' || type === 'prune') && damaged.some(({ name }) => name === repository);
+  return [
+    ...damaged.map(
+      ({ name, damage }): Finding => ({
+        severity: 'critical',
+        entity_url: repositoryUrl(name),
+        message: `Backup repository ${quote(name)} is damaged: ${damage}`,
+        advice: 'Check its storage, then repair it. Backups that cannot be read are lost, and nothing is pruned until the repair',
+        commands: [incus('backup verify --repair', [name])],
+      }),
+    ),
+    ...jobs.filter((job) => (hasFailed(job) || job.isOverdue) && !isOfDamage(job)).map((job) => ofJob(job, facts)),
+    ...jobs.filter(({ omission }) => omission).map(ofOmission),
+    ...uncovered.map(ofUncovered),
+  ];
+};
+
+function ofJob(job: ScheduledJob, { nowMs, members }: ClusterFacts): Finding {
+  const { member, problem, error, succeededMs, name, project } = job;
+  const { title, url, run } = wordsOf(job);
+  const common = { severity: 'warning', member, entity_url: url } as const;
+  if (problem !== '') {
+    const key = 'backups.repository=REPOSITORY';
+    return {
+      ...common,
+      message: `The ${title} cannot run: ${problem}`,
+      advice: 'Choose a repository that exists and that the project may use',
+      commands: [
+        incus('backup repository list', [], { project }),
+        job.pool === ''
+          ? incus('config set', [name, key], { project })
+          : incus(`storage ${job.type === 'bucket' ? 'bucket' : 'volume'} set`, [job.pool, name, key], { project, target: member }),
+      ],
+    };
+  }
+  const last = succeededMs === undefined ? 'It has never succeeded' : `It last succeeded ${duration(nowMs - succeededMs)} ago`;
+  const state = [...(error === '' ? [] : ['failed']), ...(job.isOverdue ? ['is overdue'] : [])].join(' and ');
+  const isAway = members.some((one) => one.name === member && one.answer.kind === 'silent');
+  const advice = error === '' ? 'Run it now. If that fails, the error names the cause' : 'Fix the cause, then run it again';
+  return {
+    ...common,
+    message: `The ${title} (repository ${quote(job.repository)}) ${state}. ${last}${error === '' ? '' : `. Error: ${error}`}`,
+    advice: isAway ? 'Its member is unreachable. Bring the member back: it then makes the backup by itself' : advice,
+    commands: [run],
+  };
+}
+
+function ofOmission(job: ScheduledJob): Finding {
+  const { title, url, run } = wordsOf(job);
+  return {
+    ...{ severity: 'warning', member: job.member, entity_url: url },
+    message: `The last ${title} is not complete. ${job.omission}`,
+    advice: 'Shorten these paths or delete the files, then back it up again',
+    commands: [run],
+  };
+}
+
+function wordsOf(job: ScheduledJob): JobWords {
+  const { type, repository, project, pool, name, member: target } = job;
+  const url = repositoryUrl(repository);
+  switch (type) {
+    case 'prune':
+      return { title: 'scheduled prune', url, run: incus('backup prune', [repository]) };
+    case 'verify':
+      return { title: 'scheduled verification', url, run: incus('backup verify', [repository]) };
+    case 'server':
+      return { title: 'backup of the control plane', url, run: incus('backup create --server', [repository]) };
+    case 'drill':
+      return {
+        title: `recovery drill of instance ${named(name, project)}`,
+        url: link(project, 'instances', name),
+        run: incus('backup drill', [repository, name], { project }),
+      };
+    case 'custom':
+      return {
+        title: `backup of volume ${volumeText(job)}`,
+        url: volumeUrl(job),
+        run: incus('backup create', [repository], { project, target, flags: [`--volume=${pool}/${name}`] }),
+      };
+    case 'bucket':
+      return {
+        title: `backup of bucket ${volumeText(job)}`,
+        url: link(project, 'storage-pools', pool, 'buckets', name),
+        run: incus('backup create', [repository], { project, target, flags: [`--bucket=${pool}/${name}`] }),
+      };
+    default:
+      return {
+        title: `backup of instance ${named(name, project)}`,
+        url: link(project, 'instances', name),
+        run: incus('backup create', [repository, name], { project }),
+      };
+  }
+}
+
+const ofUncovered = (volume: UncoveredVolume): Finding => ({
+  severity: 'warning',
+  member: volume.member,
+  entity_url: volumeUrl(volume),
+  message: `Volume ${volumeText(volume)} has no backup schedule. The backups of instance ${named(volume.instance.name, volume.instance.project)} do not hold it`,
+  advice: 'Give it a schedule, or set backups.schedule=@never if it needs no backup',
+  commands: [setOnVolume(volume, `backups.repository=${volume.repository || 'REPOSITORY'}`, 'backups.schedule=@daily')],
+});

@@ -1,0 +1,83 @@
+import { quote } from '@incus/api/values/go-text.js';
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
+import { link } from '../../../core/access/caller.js';
+import type { InstanceTrouble } from '../../../core/member/member-facts.js';
+import type { AppliedObject } from '../../../core/member/apply-failures.js';
+import { type Check, duration, type Finding, incus, isOutdated, named, ofEachMember, onHost } from './check.js';
+
+const APPLIED: Readonly<Record<AppliedObject['type'], { readonly noun: string; readonly path: string; readonly edit: string }>> = {
+  network: { noun: 'Network', path: 'networks', edit: 'network edit' },
+  network_address_set: { noun: 'Address set', path: 'network-address-sets', edit: 'network address-set edit' },
+  instance: { noun: 'Instance', path: 'instances', edit: 'config edit' },
+  storage_pool: { noun: 'Storage pool', path: 'storage-pools', edit: 'storage edit' },
+};
+
+export const unapplied: Check = ofEachMember(({ failures }, { name: member }) =>
+  failures.map(({ type, project, name, reason }) => {
+    // A newer member may report more types.
+    const known = Object.hasOwn(APPLIED, type) ? APPLIED[type] : undefined;
+    return {
+      severity: 'warning',
+      entity_url: known === undefined ? '' : link(project || 'default', known.path, name),
+      message: `${known?.noun ?? type} ${named(name, project)} is saved but not in effect: ${reason}`,
+      advice: `Fix the cause ${onHost(member)}, or change the configuration. The daemon retries every minute`,
+      commands: [known === undefined ? incus('warning list') : incus(known.edit, [name], { project })],
+    };
+  }),
+);
+
+function troubleOf({ project, name, state, exitStatus }: InstanceTrouble): Omit<Finding, 'severity'> {
+  const instance = `Instance ${named(name, project)}`;
+  const command = (verb: string, ...more: string[]): string => incus(verb, [name, ...more], { project });
+  if (exitStatus !== undefined)
+    return {
+      message: `${instance} has crashed: its command ended with status ${exitStatus}`,
+      advice: 'Read its output, and start it. If it is to stay stopped, run the last command instead',
+      commands: [command('console --show-log'), command('start'), command('config unset', EXIT_STATUS_KEY)],
+    };
+  if (state === 'stopped')
+    return {
+      message: `${instance} should run, but is stopped`,
+      advice: 'Start it. If that fails, the error names the cause',
+      commands: [command('start')],
+    };
+  return {
+    message: `${instance} hangs, or is paused by an error`,
+    advice: 'Read its log, and restart it if it does not resume',
+    commands: [command('info --show-log'), command('restart --force')],
+  };
+}
+
+export const instances: Check = ofEachMember((own, member) =>
+  own.instances
+    .filter(({ state }) => state !== 'stopped' || !isOutdated(member))
+    .map((one) => ({ severity: 'critical', entity_url: link(one.project, 'instances', one.name), ...troubleOf(one) })),
+);
+
+export const healthChecks: Check = ofEachMember((own) =>
+  own.unhealthy.map(({ project, name, reason }) => ({
+    severity: 'warning',
+    entity_url: link(project, 'instances', name),
+    message: `Instance ${named(name, project)} is unhealthy: ${reason}`,
+    advice: 'Read the output of its health check',
+    commands: [incus('info', [name], { project })],
+  })),
+);
+
+export const snapshots: Check = ofEachMember(({ snapshots: { overdue }, clock }, { name: target }) =>
+  overdue.map(({ project, name, pool, dueMs, newestMs }) => {
+    const subject = pool === undefined ? `Instance ${named(name, project)}` : `Volume ${named(name, project)} of pool ${quote(pool)}`;
+    const newest = newestMs === undefined ? 'It has no snapshot' : `Its newest snapshot is ${duration(clock.sentMs - newestMs)} old`;
+    return {
+      severity: 'warning',
+      entity_url: pool === undefined ? link(project, 'instances', name) : link(project, 'storage-pools', pool, 'volumes', 'custom', name),
+      message: `${subject} lacks the snapshot that was due ${duration(clock.sentMs - dueMs)} ago. ${newest}`,
+      advice: 'Take one now. If that fails, the error names the cause',
+      commands: [
+        pool === undefined
+          ? incus('snapshot create', [name], { project })
+          : incus('storage volume snapshot create', [pool, name], { project, target }),
+      ],
+    };
+  }),
+);

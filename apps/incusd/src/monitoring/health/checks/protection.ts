@@ -1,0 +1,73 @@
+import type { Protection } from '@incus/api/cluster/protection.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { link } from '../../../core/access/caller.js';
+import { NO_COPY_YET } from '../../../protection/healing/failover-plans.js';
+import { markOffAdvice } from '../../../protection/healing/absent-owner.js';
+import { type Check, counted, type Finding, incus, named } from './check.js';
+
+const LIST = incus('protection list --all-projects');
+
+const urlOf = ({ type, project, pool, name }: Protection): string =>
+  type === 'instance'
+    ? link(project, 'instances', name)
+    : link(project, 'storage-pools', pool, ...(type === 'volume' ? ['volumes', 'custom'] : ['buckets']), name);
+
+const waitsForMember = ({ failover, location }: Protection): boolean => failover.reason.includes(markOffAdvice(location));
+
+/** One finding for the instances of a member that have the same obstacle. Missing copies have findings of their own, until they are needed. */
+export const failovers: Check = ({ protection, members }) => {
+  const isLost = (member: string): boolean =>
+    members.some(({ name, answer }) => name === member && answer.kind === 'silent' && answer.isOffline);
+  const groups = new Map<string, Protection[]>();
+  for (const object of protection.objects) {
+    const { type, location, failover } = object;
+    const isHeldUp = failover.status === 'blocked' || waitsForMember(object);
+    if (type !== 'instance' || !isHeldUp || (failover.reason === NO_COPY_YET && !isLost(location))) continue;
+    const key = `${location} ${failover.reason}`;
+    groups.set(key, [...(groups.get(key) ?? []), object]);
+  }
+  return [...groups.values()].flatMap(([first, ...more]): Finding[] => {
+    if (first === undefined) return [];
+    const who = `Instance ${named(first.name, first.project)}${more.length === 0 ? '' : ` and ${counted(more.length, 'other')}`}`;
+    const message = `${who} cannot fail over${waitsForMember(first) ? ' yet' : ''}: ${first.failover.reason}`;
+    const where = { member: first.location, entity_url: more.length === 0 ? urlOf(first) : '' };
+    if (waitsForMember(first)) {
+      const advice = 'Turn the member on. If it stays off, go on without it';
+      const commands = [incus('cluster mark-off', [first.location])];
+      return [{ severity: isLost(first.location) ? 'critical' : 'warning', ...where, message, advice, commands }];
+    }
+    if (isLost(first.location))
+      return [
+        { severity: 'critical', ...where, message, advice: `Bring ${quote(first.location)} back, or remove the cause`, commands: [LIST] },
+      ];
+    return [{ severity: 'warning', ...where, message, advice: 'Remove the cause', commands: [LIST] }];
+  });
+};
+
+/** What the repositories have, whatever the jobs remember. A job that has never succeeded has a finding of its own. */
+export const restores: Check = ({ protection: { objects, repositories } }) => {
+  const silent = repositories.filter(({ problem }) => problem !== '');
+  const ofRepositories = silent.map(
+    ({ name, problem }): Finding => ({
+      severity: 'warning',
+      entity_url: link('default', 'x-backup-repositories', name),
+      message: `Nothing can be restored from repository ${quote(name)}: ${problem}`,
+      advice: 'Check its server and its credentials',
+      commands: [incus('backup list', [name])],
+    }),
+  );
+  const ofObjects = objects.flatMap((object) =>
+    object.restores
+      .filter(({ restorable_to, problem }) => restorable_to === null && !problem.startsWith('It has no backup'))
+      .filter(({ repository }) => !silent.some(({ name }) => name === repository))
+      .map(
+        ({ repository, problem }): Finding => ({
+          ...{ severity: 'critical', member: object.location, entity_url: urlOf(object) },
+          message: `The ${object.type} ${named(object.name, object.project)} cannot be restored from repository ${quote(repository)}: ${problem}`,
+          advice: 'Back it up again, and find out what has changed the repository',
+          commands: [LIST, incus('backup verify', [repository])],
+        }),
+      ),
+  );
+  return [...ofRepositories, ...ofObjects];
+};

@@ -1,0 +1,86 @@
+/** The state of the backups in repositories. It only reads the database, so it also covers the objects on offline members. */
+import type { BackupJob } from '@incus/api/storage/backup-repository.js';
+import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { type JobPlan, listJobPlans, statusOf, typeOf } from '../../../protection/backups/jobs/job-plans.js';
+import { attachedVolumes, isInSet } from '../../../protection/backups/core/set-members.js';
+import { pastMs } from '@incus/base/clock.js';
+import { findSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
+
+export interface ScheduledJob extends Pick<BackupJob, 'repository' | 'type' | 'project' | 'name'> {
+  /** Of a custom volume or a bucket; otherwise empty. */
+  readonly pool: string;
+  /** The member that has the instance or the local volume. Empty if no single member has it, and on a single server. */
+  readonly member: string;
+  /** Why the schedule cannot be followed. */
+  readonly problem: string;
+  /** Of the last attempt. It stays while the next one runs. */
+  readonly error: string;
+  /** Names the files that its last backup lacks. */
+  readonly omission?: string;
+  readonly isOverdue: boolean;
+  readonly succeededMs: number | undefined;
+}
+
+/** A custom volume without a backup schedule that is attached to an instance with one. */
+export interface UncoveredVolume extends Pick<ScheduledJob, 'project' | 'pool' | 'name' | 'member' | 'repository'> {
+  readonly instance: Pick<InstanceRecord, 'project' | 'name'>;
+}
+
+export interface BackupFacts {
+  readonly jobs: readonly ScheduledJob[];
+  /** `damage` is empty for a repository in which no verification has found any. */
+  readonly repositories: readonly { readonly name: string; readonly damage: string }[];
+  readonly uncovered: readonly UncoveredVolume[];
+}
+
+type MemberName = (nodeId: number | null | undefined) => string;
+
+export const hasFailed = ({ problem, error }: ScheduledJob): boolean => problem !== '' || error !== '';
+
+export function backupFacts(view: View, nowMs: number, isClustered: boolean): BackupFacts {
+  const names = new Map(isClustered ? listNodes(view).map(({ id, name }) => [id, name]) : []);
+  const memberName: MemberName = (nodeId) => names.get(nodeId ?? 0) ?? '';
+  // A failed drill counts also if it was requested.
+  const plans = listJobPlans(view).filter(({ schedule, kind, state }) => schedule !== '' || (kind === 'drill' && Boolean(state?.error)));
+  return {
+    jobs: plans.map((plan) => ({
+      ...jobOf(plan, nowMs, memberName),
+      omission: (plan.kind !== 'drill' && plan.subject && findSeries(view, plan.subject)?.omission) || '',
+    })),
+    repositories: listBackupRepositories(view).map(({ name, damage }) => ({ name, damage: damage?.text ?? '' })),
+    uncovered: uncoveredVolumes(view, plans, memberName),
+  };
+}
+
+function jobOf(plan: JobPlan, nowMs: number, memberName: MemberName): ScheduledJob {
+  const { subject, state, problem } = plan;
+  const volume = subject?.kind === 'volume' ? subject.volume : undefined;
+  return {
+    repository: plan.repositoryName,
+    type: typeOf(plan),
+    project: subject?.project ?? '',
+    name: subject?.name ?? '',
+    pool: subject?.kind === 'instance' ? '' : (subject?.pool ?? ''),
+    member: memberName((volume ?? subject)?.nodeId),
+    problem,
+    error: state?.error ?? '',
+    isOverdue: statusOf(plan, nowMs) === 'overdue',
+    succeededMs: pastMs(state?.succeededAt, nowMs),
+  };
+}
+
+function uncoveredVolumes(view: View, plans: readonly JobPlan[], memberName: MemberName): UncoveredVolume[] {
+  const found = new Map<number, UncoveredVolume>();
+  for (const { kind, subject, repositoryName: repository } of plans) {
+    if (kind !== 'instance' || subject?.kind !== 'instance') continue;
+    const instance = { project: subject.project, name: subject.name };
+    const leftOut = attachedVolumes(view, subject.instance).filter((one) => !isInSet(subject.instance, one, true));
+    for (const { id, project, pool, name, nodeId, contentType, config } of leftOut.map(({ volume }) => volume))
+      if (contentType !== 'iso' && !config['backups.schedule'] && !found.has(id))
+        found.set(id, { project, pool, name, member: memberName(nodeId), repository, instance });
+  }
+  return [...found.values()];
+}

@@ -1,0 +1,84 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { messageOf } from '@incus/base/fault.js';
+import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { type MeshPlan, meshPlan, underlayMtu } from '@incus/drivers/network/mesh/mesh-plan.js';
+import { type MeshProbe, probeMeshes } from '@incus/drivers/network/mesh/mesh-probes.js';
+import { isEncrypted } from '@incus/drivers/network/mesh/wireguard-plan.js';
+import { capabilitiesOf } from '@incus/drivers/network/registry.js';
+import { Settings } from '../../../core/config/settings.js';
+import { within } from '../../../core/deadline.js';
+import type { AddressFacts, MeshFacts } from '../../../core/member/member-facts.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
+import { meshMembers } from '../../../networks/mesh/stored-ports.js';
+import { NetworksReconciler } from '../../../networks/reconcile/networks.reconciler.js';
+import { NetworksHere } from '../../../networks/state/networks-here.js';
+import { StoreOf } from '../../../core/store.port.js';
+import { PROBE_MS } from './patience.js';
+import { addressFacts, listenerFacts } from './listener-facts.js';
+
+/** Tenants can have any number of networks. Those with the same ports and MTU take the same path. */
+const PROBED_MAX = 16;
+
+/** Gathers the state of the mesh networks that are up on this member. It sends packets only when asked. */
+@Injectable()
+export class MeshFactsReader {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Settings private readonly settings: Settings,
+    @Inject(NetworksHere) private readonly here: NetworksHere,
+    @Inject(NetworksReconciler) private readonly reconciler: NetworksReconciler,
+  ) {}
+
+  async read(): Promise<MeshFacts[]> {
+    const { isAtRest, failed } = this.reconciler;
+    // The check `apply` reports these, and their tunnels are not as recorded.
+    const isApplied = ({ project, name }: NetworkRecord): boolean =>
+      !failed.some((one) => one.type === 'network' && one.project === project && one.name === name);
+    const networks = isAtRest ? [] : this.here.all.filter((network) => capabilitiesOf(network).portsInDatabase && isApplied(network));
+    const plans = this.store.readNow((view) =>
+      networks.map((network) => meshPlan({ ...network, mesh: { self: this.thisMember.id, members: meshMembers(view, network.id) } })),
+    );
+    const probed = this.settings.fake ? [] : chosen(plans);
+    const probes = probed.length === 0 ? undefined : await this.probe(probed).catch(messageOf);
+    return plans.map((plan) => ({
+      ...factsOf(plan),
+      ...(typeof probes === 'string' ? { probeFailure: probes } : { probe: probes?.get(plan) }),
+    }));
+  }
+
+  async addresses(): Promise<AddressFacts[] | undefined> {
+    if (this.settings.fake || this.thisMember.isWitness) return undefined;
+    const floating = this.store.readNow(listenerFacts).filter(({ floats }) => floats);
+    return within(PROBE_MS, addressFacts(floating.map(({ address }) => address)));
+  }
+
+  private async probe(plans: readonly MeshPlan[]): Promise<ReadonlyMap<MeshPlan, MeshProbe> | string> {
+    const evacuated = nodesNow(this.store).flatMap(({ id, state }) => (state === 'evacuated' ? [id] : []));
+    return (await within(PROBE_MS + 1_000, probeMeshes(this.settings.paths.sidecar, plans, new Set(evacuated)))) ?? 'No result in time';
+  }
+}
+
+/** All members choose the same ones: the oldest network of each kind first. */
+function chosen(plans: readonly MeshPlan[]): MeshPlan[] {
+  const all = plans
+    .filter(({ tunnel, own }) => (tunnel?.remotes.size ?? 0) > 0 && (own?.ipv4 ?? own?.ipv6))
+    .sort((a, b) => a.spec.id - b.spec.id);
+  const firsts = new Map(
+    all.toReversed().map((plan) => [`${plan.tunnel?.port} ${plan.tunnel?.wireguard?.port} ${plan.settings.mtu}`, plan]),
+  );
+  return [...new Set([...[...firsts.values()].sort((a, b) => a.spec.id - b.spec.id), ...all])].slice(0, PROBED_MAX);
+}
+
+function factsOf({ spec, settings, self, members, own, tunnel }: MeshPlan): MeshFacts {
+  return {
+    ...{ project: spec.project, name: spec.name, nodeId: self, memberCount: members.length },
+    endpoint: own?.endpoint?.address ?? '',
+    lacking: (['ipv4', 'ipv6'] as const).filter((field) => own !== undefined && settings[field] !== undefined && own[field] === null),
+    port: tunnel?.wireguard?.port ?? tunnel?.port ?? 0,
+    mtu: settings.mtu,
+    mtuMax: own?.endpoint === undefined ? undefined : underlayMtu([own], isEncrypted(spec.config)),
+  };
+}

@@ -1,0 +1,46 @@
+import { Injectable } from '@nestjs/common';
+import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../core/clock.js';
+import { type BackupFacts, backupFacts } from '../health/facts/backup-facts.js';
+import { faultTolerance } from '../../core/member/fault-tolerance.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
+import { backupSeries, type Share } from './backup-series.js';
+
+/** Listing the jobs reads every instance that has one. */
+const KEPT_MS = 30_000;
+
+/** This member's share of the series about scheduled backup jobs and repositories. */
+@Injectable()
+export class BackupMetrics {
+  private kept: { readonly untilMs: number; readonly facts: BackupFacts } | undefined;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @PeersOf private readonly peers: Peers,
+  ) {}
+
+  text(allowed: ReadonlySet<string> | undefined): string {
+    return backupSeries(this.facts(), this.share(), allowed);
+  }
+
+  private facts(): BackupFacts {
+    if (this.kept === undefined || this.kept.untilMs <= performance.now()) {
+      const facts = this.store.readNow((view) => backupFacts(view, clock.nowMs(), this.thisMember.isClustered));
+      this.kept = { untilMs: performance.now() + KEPT_MS, facts };
+    }
+    return this.kept.facts;
+  }
+
+  share(): Share {
+    const { store, thisMember } = this;
+    if (!thisMember.isClustered) return { self: '', reachable: new Set(), isFirst: true };
+    const others = this.peers.reachable();
+    // A member that is cut off must not repeat, from its stale replica, what the others serve.
+    const isFirst = others.every(({ id }) => id > thisMember.id) && faultTolerance(store.log.status(), nodesNow(store)) >= 0;
+    return { self: thisMember.name, reachable: new Set(others.map(({ name }) => name)), isFirst };
+  }
+}

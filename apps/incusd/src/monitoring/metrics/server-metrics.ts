@@ -1,0 +1,36 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { Store } from '@incus/db/store/store.js';
+import { HealthMonitor } from '../../instances/health-checks/health-monitor.js';
+import { StoreOf } from '../../core/store.port.js';
+import { BackupMetrics } from './backup-metrics.js';
+import { ClusterMetrics } from './cluster-metrics.js';
+import { ProtectionMetrics } from './protection-metrics.js';
+import { DaemonMetrics } from './daemon-metrics.js';
+import { healthCheckSeries } from './health-check-series.js';
+import { projectSeries } from './project-series.js';
+
+/** All series except the measurements of instances. */
+@Injectable()
+export class ServerMetrics {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(DaemonMetrics) private readonly daemon: DaemonMetrics,
+    @Inject(ClusterMetrics) private readonly cluster: ClusterMetrics,
+    @Inject(BackupMetrics) private readonly backups: BackupMetrics,
+    @Inject(HealthMonitor) private readonly health: HealthMonitor,
+    @Inject(ProtectionMetrics) private readonly protection: ProtectionMetrics,
+  ) {}
+
+  /** @param allowed The projects of a restricted caller, which gets no series about the daemon, pools or members. */
+  async text(allowed: ReadonlySet<string> | undefined): Promise<string> {
+    const own = allowed === undefined ? await Promise.all([this.daemon.text(), this.cluster.text()]) : [];
+    const protection = this.backups.share().isFirst ? await this.protection.text(allowed) : '';
+    return [
+      projectSeries(this.store, allowed),
+      this.backups.text(allowed),
+      protection,
+      healthCheckSeries(this.health.all(), allowed),
+      ...own,
+    ].join('');
+  }
+}

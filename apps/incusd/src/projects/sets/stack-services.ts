@@ -1,0 +1,55 @@
+import { recordedSource } from '@incus/api/images/image-updates.js';
+import { APPLY_KEYS, type ApplyObject, bareObject } from '@incus/api/server/apply.js';
+import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Written } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { markPrefix, objectUrl } from './object-names.js';
+import { orderOf } from './ordering.js';
+import { setOf } from './set-marks.js';
+import { objectsOfSets } from './set-objects.js';
+import { presumedWritten } from './written-keys.js';
+
+export interface Service {
+  readonly instance: InstanceRecord;
+  /** As the set has described it, with the values that it has now. */
+  readonly object: ApplyObject;
+}
+
+const priorityOf = ({ expandedConfig }: InstanceRecord): number => Number(expandedConfig['boot.autostart.priority'] ?? 0);
+
+/** In the order in which they start. A stack of release 0.2.0 has that only in the priorities of its instances. */
+export function servicesOf(view: View, project: string, set: string, records: Readonly<Record<string, Written>>): Service[] {
+  const instances = objectsOfSets(view, markPrefix(project, set), ['instance'])
+    .flatMap(({ id }) => findInstanceById(view, id) ?? [])
+    .sort((a, b) => priorityOf(b) - priorityOf(a) || a.id - b.id);
+  const exists = (name: string): boolean => instances.some((one) => one.name === name);
+  const services = new Map(
+    instances.map((instance): [ApplyObject, InstanceRecord] => {
+      const bare = { ...bareObject('instance', instance.name), project };
+      const written = records[objectUrl(bare)] ?? presumedWritten(instance, false);
+      const [source, image = ''] = [recordedSource(instance.config), instance.config[APPLY_KEYS.image]];
+      const object: ApplyObject = {
+        ...bare,
+        config: Object.fromEntries(Object.entries(instance.config).filter(([key]) => written.config.includes(key))),
+        ...{ devices: instance.devices, ephemeral: instance.ephemeral, restart: true, state: written.runsOnce ? 'once' : 'running' },
+        ...(source && image ? { image, source: { ...source, type: 'image', mode: 'pull', allow_inconsistent: false } } : {}),
+        depends_on: (written.depends_on ?? []).filter(exists),
+        waits_for: Object.fromEntries(Object.entries(written.waits_for ?? {}).filter(([name]) => exists(name))),
+        restarts_with: (written.restarts_with ?? []).filter(exists),
+      };
+      return [object, instance];
+    }),
+  );
+  return orderOf([...services.keys()]).objects.flatMap((object) => {
+    const instance = services.get(object);
+    return instance === undefined ? [] : [{ object, instance }];
+  });
+}
+
+/** The other services of the stack that an instance belongs to. */
+export function servicesBeside(view: View, { id, project, config }: InstanceRecord): InstanceRecord[] {
+  const set = setOf(config[APPLY_KEYS.set] ?? '');
+  const all = set.startsWith(`${project}/${STACK_SET_PREFIX}`) ? objectsOfSets(view, `${set} `, ['instance']) : [];
+  return all.some((one) => one.id === id) ? all.flatMap((one) => (one.id === id ? [] : (findInstanceById(view, one.id) ?? []))) : [];
+}

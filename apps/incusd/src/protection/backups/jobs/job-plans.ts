@@ -1,0 +1,153 @@
+/** The jobs that the configuration asks for, and how they stand. It only reads the database. */
+import type { BackupJob } from '@incus/api/storage/backup-repository.js';
+import { repositoryRefusal } from '@incus/api/projects/project-restrictions.js';
+import { quote } from '@incus/api/values/go-text.js';
+import {
+  type BackupJobKey,
+  type BackupJobKind,
+  type BackupJobState,
+  listBackupJobs,
+} from '@incus/db/repositories/backups/backup-jobs.repository.js';
+import { type BackupRepositoryRecord, listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { pastMs } from '@incus/base/clock.js';
+import { isTimed, lastScheduledMs, nextScheduledMs } from '../../../storage/snapshots/snapshot-schedule.js';
+import { isGiven } from '../core/backup-rights.js';
+import { listSubjects, shownName, type AnySubject } from '../core/subjects.js';
+import { ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
+
+const HOUR_MS = 3600_000;
+export const RETRY_MS = 600_000;
+
+/** What can be run. */
+export interface Job {
+  readonly kind: BackupJobKind;
+  readonly repository: BackupRepositoryRecord;
+  /** Of the kinds `instance`, `volume`, `bucket` and `drill`. */
+  readonly subject: AnySubject | undefined;
+}
+
+export interface JobPlan extends Omit<Job, 'repository'> {
+  readonly repositoryName: string;
+  /** Undefined with a problem. */
+  readonly repository: BackupRepositoryRecord | undefined;
+  /** Empty: it runs only on request. */
+  readonly schedule: string;
+  /** Undefined until a member has seen it. */
+  readonly state: BackupJobState | undefined;
+  /** Why its schedule cannot be followed. */
+  readonly problem: string;
+  /** Of a dependent volume without a schedule of its own: the ID of the instance whose job backs it up. */
+  readonly followsId?: number | undefined;
+}
+
+export const keyOf = ({ kind, repository, subject }: Job): BackupJobKey => ({
+  repositoryId: repository.id,
+  kind,
+  objectId: subject?.id ?? 0,
+});
+export const textOf = ({ repositoryId, kind, objectId }: BackupJobKey): string => `${repositoryId}/${kind}/${objectId}`;
+
+/** Such as `backup of default/web`. */
+export const shownJob = ({ kind, subject }: Pick<Job, 'kind' | 'subject'>): string =>
+  subject === undefined
+    ? ({ server: 'backup of the control plane', prune: 'prune' }[kind as string] ?? 'verification')
+    : `${kind === 'drill' ? 'recovery drill' : 'backup'} of ${shownName(subject)}`;
+
+export const typeOf = ({ kind, subject }: Pick<Job, 'kind' | 'subject'>): BackupJob['type'] =>
+  kind === 'prune' || kind === 'verify' || kind === 'drill' ? kind : (subject?.type ?? 'server');
+
+const timed = (schedule = ''): string => (isTimed(schedule) ? schedule : '');
+
+export function listJobPlans(view: View): JobPlan[] {
+  const repositories = listBackupRepositories(view);
+  const states = new Map(listBackupJobs(view).map((job) => [textOf(job), job]));
+  const planOf = (job: Job, schedule: string): JobPlan[] => {
+    const state = states.get(textOf(keyOf(job)));
+    return schedule === '' && state === undefined ? [] : [{ ...job, repositoryName: job.repository.name, schedule, state, problem: '' }];
+  };
+  const ofKind = (subject: AnySubject, kind: BackupJobKind, key: string): JobPlan[] => {
+    const [wanted, schedule] = [subject.config['backups.repository'] ?? '', timed(subject.config[key])];
+    const problem = schedule === '' ? '' : problemOf(view, subject, key, repositories);
+    const runnable = repositories.filter(({ name }) => problem === '' || name !== wanted);
+    return [
+      ...(problem === '' ? [] : [{ kind, subject, repositoryName: wanted, repository: undefined, schedule, state: undefined, problem }]),
+      ...runnable.flatMap((repository) => planOf({ kind, subject, repository }, repository.name === wanted ? schedule : '')),
+    ];
+  };
+  const ofSubject = (subject: AnySubject): JobPlan[] => {
+    const plans = ofKind(subject, subject.kind, 'backups.schedule');
+    if (subject.kind === 'bucket') return plans;
+    if (subject.kind === 'instance') return [...plans, ...ofKind(subject, 'drill', 'backups.drill.schedule')];
+    const owner = subject.volume.config['backups.schedule'] ? undefined : ownerOfDependent(view, subject.volume);
+    const isCovered = owner?.expandedConfig['backups.repository'] === subject.config['backups.repository'];
+    const followsId = isCovered ? owner?.id : undefined;
+    if (followsId === undefined) return plans;
+    return plans.map(({ state, ...plan }) => {
+      const leading = states.get(textOf({ repositoryId: plan.repository?.id ?? 0, kind: 'instance', objectId: followsId }));
+      return { ...plan, followsId, state: state && { ...state, runnerId: state.runnerId ?? leading?.runnerId ?? null } };
+    });
+  };
+  const ofRepository = (repository: BackupRepositoryRecord): JobPlan[] =>
+    (['server', 'prune', 'verify'] as const).flatMap((kind) =>
+      planOf({ kind, repository, subject: undefined }, timed(repository.config[`${kind}.schedule`] ?? (kind === 'prune' ? '@daily' : ''))),
+    );
+  return [...listSubjects(view).flatMap(ofSubject), ...repositories.flatMap(ofRepository)];
+}
+
+function problemOf(view: View, { project, config }: AnySubject, key: string, repositories: readonly BackupRepositoryRecord[]): string {
+  const wanted = config['backups.repository'] ?? '';
+  if (wanted === '') return `${key} is set, but backups.repository is not`;
+  if (!isGiven(view, project, wanted)) return repositoryRefusal(wanted);
+  return repositories.some(({ name }) => name === wanted) ? '' : `Backup repository ${quote(wanted)} not found`;
+}
+
+/** Spreads `@daily` and the other aliases over their period. */
+const seedOf = ({ kind, subject, repository, followsId }: JobPlan): number =>
+  followsId === undefined
+    ? (subject?.id ?? repository?.id ?? 0) * 5 + { instance: 0, volume: 1, bucket: 1, server: 2, prune: 3, verify: 4, drill: 2 }[kind]
+    : followsId * 5;
+
+/** The latest scheduled time, at least `lateMs` ago, that no run has covered. A run in the future has covered nothing. */
+export function openTimeMs(plan: JobPlan, nowMs: number, lateMs = 0): number | undefined {
+  if (plan.state === undefined || plan.schedule === '') return undefined;
+  return lastScheduledMs(plan.schedule, seedOf(plan), { afterMs: pastMs(plan.state.coveredUntil, nowMs) ?? 0, untilMs: nowMs - lateMs });
+}
+
+/** Whatever was missed, one run makes up for it. A failed run is repeated after a while, or at the next scheduled time. */
+export function isDue(plan: JobPlan, nowMs: number): boolean {
+  const openMs = openTimeMs(plan, nowMs);
+  const failedMs = pastMs(plan.state?.failedAt, nowMs) ?? 0;
+  return openMs !== undefined && plan.followsId === undefined && (openMs > failedMs || nowMs - failedMs >= RETRY_MS);
+}
+
+export function statusOf(plan: JobPlan, nowMs: number): BackupJob['status'] {
+  const { state, problem } = plan;
+  if (problem !== '') return 'failed';
+  const isRunning = (state?.runnerId ?? null) !== null;
+  if (openTimeMs(plan, nowMs, (isRunning ? 24 : 1) * HOUR_MS) !== undefined) return 'overdue';
+  if (isRunning) return 'running';
+  if ((state?.error ?? '') !== '') return 'failed';
+  return (state?.succeededAt ?? null) === null ? 'waiting' : 'succeeded';
+}
+
+export function renderJob(view: View, plan: JobPlan, nowMs: number): BackupJob {
+  const { subject, state, schedule } = plan;
+  const nodeId = state?.runnerId ?? subject?.nodeId;
+  const nextMs = plan.problem === '' ? nextScheduledMs(schedule, seedOf(plan), nowMs) : undefined;
+  return {
+    repository: plan.repositoryName,
+    type: typeOf(plan),
+    project: subject?.project ?? '',
+    name: subject?.name ?? '',
+    pool: subject?.pool ?? '',
+    location: (nodeId === undefined ? undefined : findNodeById(view, nodeId)?.name) ?? '',
+    schedule,
+    status: statusOf(plan, nowMs),
+    succeeded_at: state?.succeededAt ?? '',
+    failed_at: state?.failedAt ?? '',
+    error: plan.problem || (state?.error ?? ''),
+    next_at: nextMs === undefined ? '' : new Date(nextMs).toISOString(),
+  };
+}

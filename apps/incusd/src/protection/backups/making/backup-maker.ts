@@ -1,0 +1,156 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault } from '@incus/base/fault.js';
+import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import {
+  changeIncomplete,
+  findBackupRepository,
+  setRepositoryDamage,
+} from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { isReadable } from '@incus/drivers/restic/restore-volume.js';
+import { IncompleteSnapshot, type SavedSnapshot } from '@incus/drivers/restic/save-files.js';
+import { clock } from '../../../core/clock.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
+import { StoreOf } from '../../../core/store.port.js';
+import { backupOf, labelsOf } from '../core/backup-labels.js';
+import { isComplete, listContents } from '../core/repository-contents.js';
+import { holdersOf } from '../core/series.js';
+import { findSubject, SERVER_NAME, shownName, type Subject, type AnySubject } from '../core/subjects.js';
+import type { BackupOrder, WorkOrder } from '../core/work-order.js';
+import { ServerBackups } from '../server/server-backups.js';
+import { seriesFor } from './series-names.js';
+import { SetBackups } from './set-backups.js';
+import { type Member, planSet } from './set-plan.js';
+import { forgetSnapshots } from '@incus/drivers/restic/restic-upkeep.js';
+import type { SnapshotLabels } from '@incus/drivers/restic/restic-snapshots.js';
+import { invariant } from '@incus/base/invariant.js';
+import { ensureBackupJob, updateBackupJob } from '@incus/db/repositories/backups/backup-jobs.repository.js';
+import { insertBackupRecord } from '@incus/db/repositories/backups/backup-records.repository.js';
+import { listSeriesHolders, noteBackupOfSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
+import { pastMs } from '@incus/base/clock.js';
+import { BucketBackups } from './bucket-backups.js';
+
+const DISCARD_MS = 20_000;
+
+/** A backup that the repository has. */
+interface Made {
+  readonly backup: RepositoryBackup;
+  /** Undefined: the control plane. */
+  readonly subject: Pick<AnySubject, 'kind' | 'id'> | undefined;
+  readonly omission: string;
+}
+
+/** Makes one backup, with those of its set, and records them. A subject that is undefined is the control plane. */
+@Injectable()
+export class BackupMaker {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(SetBackups) private readonly sets: SetBackups,
+    @Inject(ServerBackups) private readonly server: ServerBackups,
+    @Inject(BucketBackups) private readonly buckets: BucketBackups,
+  ) {}
+
+  /** @param warn Gets the names of what the backup lacks. */
+  async make(subject: AnySubject | undefined, order: BackupOrder, warn: (text: string) => void): Promise<RepositoryBackup> {
+    const beganAt = clock.timestamp();
+    const made = await this.save(subject, order).catch(async (error: unknown) => {
+      if (error instanceof IncompleteSnapshot) await this.discard([error.id], order);
+      throw error;
+    });
+    // A verification may have found damage during this backup.
+    if (this.store.readNow((view) => findBackupRepository(view, order.repository.name))?.damage !== undefined)
+      for (const { backup } of made) await this.prove(backup, order);
+    const main = await this.record(made, beganAt, order);
+    for (const { omission } of made) if (omission !== '') warn(omission);
+    if (main.left_out?.length) warn(`The backup does not hold these attached volumes: ${main.left_out.join(', ')}`);
+    return main;
+  }
+
+  /** An interrupted run may have stored its backup, and only failed to say so. @returns That backup, which is then recorded. */
+  async findSince(subject: AnySubject | undefined, sinceMs: number, order: WorkOrder): Promise<RepositoryBackup | undefined> {
+    const { backups, usable } = await listContents(order.restic, order.repository, order.signal);
+    const holders = holdersOf(this.store.readNow(listSeriesHolders), backups);
+    const isOwn = ({ series }: RepositoryBackup): boolean =>
+      subject === undefined
+        ? series === this.server.series()
+        : holders.get(series)?.id === subject.id && holders.get(series)?.kind === subject.kind;
+    const main = usable.findLast((one) => isOwn(one) && isComplete(one) && (pastMs(one.created_at, clock.nowMs()) ?? 0) >= sinceMs);
+    if (main === undefined) return undefined;
+    const parts = usable.filter(({ id }) => main.volumes?.some(({ backup }) => backup === id));
+    const made = [...parts, main].map((backup) => ({ backup, subject: holders.get(backup.series), omission: '' }));
+    return this.record(made, main.created_at, order);
+  }
+
+  private async save(subject: AnySubject | undefined, order: BackupOrder): Promise<Made[]> {
+    if (subject === undefined) return this.saveServer(order);
+    if (subject.kind !== 'bucket') return this.saveSet(subject, order);
+    return [{ backup: rendered(await this.buckets.save(subject, order)), subject, omission: '' }];
+  }
+
+  private async saveServer(order: BackupOrder): Promise<Made[]> {
+    const [time, labels] = [clock.timestamp(), labelsOf(SERVER_NAME, this.server.series(), this.thisMember.name)];
+    return [{ backup: rendered({ ...(await this.server.save(order)), labels, time }), subject: undefined, omission: '' }];
+  }
+
+  private async saveSet(subject: Subject, order: BackupOrder): Promise<Made[]> {
+    const plan = this.store.readNow((view) => planSet(view, findSubject(view, subject) ?? subject, order));
+    const members: Member[] = [];
+    for (const member of plan.members) members.push({ ...member, series: await seriesFor(this.store, member, order) });
+    const stored = await this.sets.save({ ...plan, members }, order, (ids) => this.discard(ids, order));
+    return stored
+      .toSorted((a, b) => members.indexOf(a.member) - members.indexOf(b.member))
+      .map((one) => ({ backup: rendered(one), subject: one.member.subject, omission: one.omission ?? '' }));
+  }
+
+  /** The claim of the last one records its job. @returns That one. */
+  private async record(made: readonly Made[], beganAt: string, { repository }: WorkOrder): Promise<RepositoryBackup> {
+    const main = made.at(-1);
+    invariant(main !== undefined, 'a set has a member');
+    await this.store.transaction(async (tx) => {
+      for (const { backup, subject, omission } of made) {
+        insertBackupRecord(tx, repository.id, backup.series, {
+          backup: backup.id,
+          subject: shownName(backup),
+          createdAt: backup.created_at,
+        });
+        if (subject === undefined) continue;
+        noteBackupOfSeries(tx, subject, omission);
+        const job =
+          backup === main.backup
+            ? undefined
+            : ensureBackupJob(tx, { repositoryId: repository.id, kind: 'volume', objectId: subject.id }, beganAt);
+        if (job) updateBackupJob(tx, { ...job, backup: backup.id, coveredUntil: beganAt, succeededAt: beganAt, failedAt: null, error: '' });
+      }
+    });
+    const idOf = (series: string): string => made.find(({ backup }) => backup.series === series)?.backup.id ?? '';
+    return { ...main.backup, volumes: (main.backup.volumes ?? []).map((volume) => ({ ...volume, backup: idOf(volume.series) })) };
+  }
+
+  /** Removing them needs the repository's exclusive lock. If that is not to be had soon, the next prune does it. */
+  private async discard(ids: readonly string[], { repository, restic }: BackupOrder): Promise<void> {
+    if (ids.length === 0) return;
+    const change = (how: (known: readonly string[]) => readonly string[]): Promise<void> =>
+      this.store.transaction(async (tx) => changeIncomplete(tx, repository.name, how));
+    await change((known) => [...known, ...ids]);
+    const [removal] = await Promise.allSettled([forgetSnapshots(restic, ids, { signal: AbortSignal.timeout(DISCARD_MS) })]);
+    if (removal.status === 'fulfilled') await change((known) => known.filter((id) => !ids.includes(id)));
+  }
+
+  /** restic does not store again what its index has, so a new backup may consist of damaged data. */
+  private async prove({ id }: RepositoryBackup, { repository, restic, progress, signal }: BackupOrder): Promise<void> {
+    progress.say('Reading the backup back, because the repository is damaged');
+    if (await isReadable(restic, id, signal)) return;
+    await this.store.transaction(async (tx) => {
+      const damage = findBackupRepository(tx, repository.name)?.damage;
+      if (damage !== undefined) setRepositoryDamage(tx, repository.id, { ...damage, backups: [...damage.backups, id] });
+    });
+    throw new Fault('internal', `The new backup cannot be read. Run "incus backup verify ${repository.name} --repair"`);
+  }
+}
+
+function rendered({ labels, ...saved }: SavedSnapshot & { readonly labels: SnapshotLabels; readonly time: string }): RepositoryBackup {
+  const backup = backupOf({ ...saved, ...labels });
+  invariant(backup !== undefined, 'the labels of a backup describe it');
+  return backup;
+}

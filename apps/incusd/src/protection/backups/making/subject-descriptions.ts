@@ -1,0 +1,72 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict } from '@incus/base/fault.js';
+import { dependentsOf } from '@incus/db/repositories/storage/dependent-volumes.js';
+import { getStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { backupIndexYaml } from '@incus/drivers/documents/backup-index.js';
+import type { SnapshotLabels } from '@incus/drivers/restic/restic-snapshots.js';
+import { describeForBackup } from '../../../instances/listing/backup-description.js';
+import { InstancesService } from '../../../instances/listing/instances.service.js';
+import { SpecBuilder } from '../../../instances/spec/spec-builder.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
+import { describeDependent } from '../../../storage/dependents/dependent-archives.js';
+import { PoolMounts } from '../../../storage/pools/pool-mounts.js';
+import { describeVolume } from '../../../storage/volume-exports/volume-export-render.js';
+import { StoreOf } from '../../../core/store.port.js';
+import type { UsablePool } from '../../../storage/core/usable-pool.js';
+import { homeTag, labelsOf } from '../core/backup-labels.js';
+import { findSubject, shownName, type Subject } from '../core/subjects.js';
+import { describeReferences } from '../../../instances/exports/export-references.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
+
+export interface Description {
+  readonly subject: Subject;
+  readonly volume: StorageVolumeRecord;
+  readonly pool: UsablePool;
+  readonly labels: SnapshotLabels;
+  /** `index.yaml`, as in an export without snapshots. */
+  readonly index: string;
+}
+
+/** What a backup says about its instance or volume. */
+@Injectable()
+export class SubjectDescriptions {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(InstancesService) private readonly instances: InstancesService,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+  ) {}
+
+  /** Of the subject as it is now. @throws Fault `conflict` when it is no longer here under this name */
+  of(given: Subject, series = ''): Description {
+    return this.store.readNow((view) => {
+      const subject = findSubject(view, given);
+      const { id: memberId, name: member } = this.thisMember;
+      if (
+        subject === undefined ||
+        shownName(subject) !== shownName(given) ||
+        subject.pool !== given.pool ||
+        (subject.kind === 'volume' ? (subject.volume.nodeId ?? memberId) : subject.nodeId) !== memberId
+      )
+        throw conflict(`${shownName(given)} was deleted, renamed or moved during its backup`);
+      const pool = this.mounts.usable(subject.pool);
+      const common = { name: subject.name, backend: pool.driver.definition.name, pool: subject.pool, snapshots: [], optimized: false };
+      const { host, tags } = labelsOf(subject, series, member);
+      const labels = { host, tags: [...tags, homeTag({ cluster: this.store.cluster, projectId: getProject(view, subject.project).id })] };
+      if (subject.kind === 'volume') {
+        const index = backupIndexYaml({ ...common, type: 'custom', config: describeVolume(view, subject.volume, false) });
+        return { subject, volume: subject.volume, pool, labels, index };
+      }
+      const { instance: record } = subject;
+      const volume = this.specs.volumeOf(record);
+      const config = describeForBackup(view, { record, rendered: this.instances.render(record), volume, withSnapshots: false, memberId });
+      // Their content is in backups of their own. A restore creates or recognizes them by this.
+      const dependents = dependentsOf(view, record).map((one) => describeDependent(view, memberId, one.volume, false));
+      const indexed = { ...config, dependent_volumes: dependents, x_references: describeReferences(view, this.store.cluster, record, []) };
+      const index = backupIndexYaml({ ...common, type: record.type, config: indexed });
+      return { subject, volume: getStorageVolume(view, volume), pool, labels, index };
+    });
+  }
+}

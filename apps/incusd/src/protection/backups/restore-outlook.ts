@@ -1,0 +1,54 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, publicMessageOf } from '@incus/base/fault.js';
+import { type BackupRepositoryRecord, listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../core/clock.js';
+import { within } from '../../core/deadline.js';
+import { StoreOf } from '../../core/store.port.js';
+import { knownContents } from './core/repository-contents.js';
+import { ResticRunner } from './core/restic-runner.js';
+import { type Listing, type Outlook, outlookOf } from './server/restore-points.js';
+
+export type { ObjectOutlook, Outlook, RestorePoint } from './server/restore-points.js';
+
+const DEADLINE_MS = 20_000;
+
+/** To what time each instance, custom volume and bucket can be restored: a dry run of the recovery, with what the repositories have now. */
+@Injectable()
+export class RestoreOutlook {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(ResticRunner) private readonly restics: ResticRunner,
+  ) {}
+
+  /** Lists each repository once, which takes half a second of a core. One that fails or is late is reported, and fails nothing. */
+  async all(signal: AbortSignal, deadlineMs = DEADLINE_MS): Promise<Outlook> {
+    const repositories = this.store.readNow(listBackupRepositories);
+    const beganMs = performance.now();
+    const first = await Promise.all(repositories.map((repository) => this.list(repository, signal, deadlineMs)));
+    // A backup that has ended during the wait for a silent repository would seem to be gone.
+    const isOld = performance.now() - beganMs > DEADLINE_MS / 2 && first.some(({ contents }) => contents === undefined);
+    const listings = await Promise.all(
+      first.map(async (one) => (isOld && one.contents ? this.list(one.repository, signal, deadlineMs) : one)),
+    );
+    signal.throwIfAborted();
+    return this.store.readNow((view) => outlookOf(view, listings, clock.nowMs()));
+  }
+
+  private async list(repository: BackupRepositoryRecord, signal: AbortSignal, deadlineMs: number): Promise<Listing> {
+    const ended = new AbortController();
+    try {
+      const listed = this.restics
+        .of(repository)
+        .then((restic) => knownContents(restic, repository, AbortSignal.any([signal, ended.signal])));
+      const contents = await within(deadlineMs, listed);
+      if (contents === undefined)
+        throw new Fault('unavailable', `Backup repository "${repository.name}" did not answer within ${deadlineMs / 1000} s`);
+      return { repository, contents, problem: '' };
+    } catch (error) {
+      return { repository, contents: undefined, problem: publicMessageOf(error) };
+    } finally {
+      ended.abort();
+    }
+  }
+}

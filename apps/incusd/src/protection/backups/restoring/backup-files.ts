@@ -1,0 +1,81 @@
+import { once } from 'node:events';
+import { posix } from 'node:path';
+import { PassThrough, type Readable } from 'node:stream';
+import { Fault, invalid, notFound, notImplemented } from '@incus/base/fault.js';
+import type { BackupDirectory, BackupEntry, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { DISK_FILE } from '@incus/drivers/disk/disk-file.js';
+import { listEntries } from '@incus/drivers/restic/list-entries.js';
+import { dump, findEntry, requireDirectories } from '@incus/drivers/restic/restore-volume.js';
+import { VOLUME_NAME } from '@incus/drivers/restic/volume-stage.js';
+import type { Caller } from '../../../core/access/caller.js';
+import { clock } from '../../../core/clock.js';
+import type { FoundBackup } from '../core/backup-catalog.js';
+import type { ResticRunner } from '../core/restic-runner.js';
+
+export interface PulledFile {
+  /** It ends with an error if restic fails, so that no client takes a part for the whole. */
+  readonly body: Readable;
+  /** Undefined for a directory, which is a tar archive. */
+  readonly size: number | undefined;
+}
+
+/** A client that reads nothing for so long is cut off. */
+const STALLED_MS = 120_000;
+
+const ENTRIES_MAX = 10_000;
+const ENTRY_TYPES: Readonly<Record<string, BackupEntry['type']>> = { file: 'file', dir: 'directory', symlink: 'symlink' };
+
+/** @param path As the container or the user of the volume sees it. @returns That path in its shortest form, and as restic has it. */
+function pathsOf({ type }: RepositoryBackup, path: string): { readonly inner: string; readonly whole: string } {
+  if (path === '' || path.includes('\0')) throw invalid('Missing or invalid path');
+  if (type === 'bucket') throw invalid('The backup of a bucket has no single files. Restore it under a new name');
+  const inner = posix.resolve('/', path);
+  if (type === 'virtual-machine' && inner !== `/${DISK_FILE}`) throw notImplemented('single files from the backup of a disk');
+  return { inner, whole: posix.resolve(`/${VOLUME_NAME}`, type === 'container' ? 'rootfs' : '.', `.${inner}`) };
+}
+
+const missing = (path: string): Fault => notFound(`The backup has no ${quote(path)}. Symbolic links in the path are not followed`);
+
+export async function listDirectory(
+  restics: ResticRunner,
+  { restic, backup }: FoundBackup,
+  path: string,
+  caller: Caller,
+): Promise<BackupDirectory> {
+  const { inner, whole } = pathsOf(backup, path);
+  const listing = await restics.query(caller, () => listEntries(restic, backup.id, whole, ENTRIES_MAX + 1, caller.signal));
+  if (listing === undefined) throw missing(inner);
+  if (listing.type !== 'dir') throw invalid(`${quote(inner)} is not a directory`);
+  const entries = listing.entries
+    .slice(0, ENTRIES_MAX)
+    .map(({ name, type, size, mtime }): BackupEntry => ({ name, type: ENTRY_TYPES[type] ?? 'special', size, modified_at: mtime }));
+  return { entries, truncated: listing.entries.length > ENTRIES_MAX };
+}
+
+export async function pullFile(restics: ResticRunner, { restic, backup }: FoundBackup, path: string, caller: Caller): Promise<PulledFile> {
+  const { signal } = caller;
+  const { inner, whole } = pathsOf(backup, path);
+  const entry = await restics.query(caller, () => findEntry(restic, backup.id, whole, signal));
+  if (entry === undefined) throw missing(inner);
+  if (entry.type !== 'file' && entry.type !== 'dir')
+    throw invalid(`${quote(inner)} is ${entry.type === 'symlink' ? 'a symbolic link' : 'a special file'}. Pull its directory instead`);
+  if (entry.type === 'dir') await restics.transfer(caller, signal, () => requireDirectories(restic, backup.id, whole, signal));
+  const body = new PassThrough();
+  const gone = new AbortController();
+  body.once('close', () => gone.abort(new Fault('unavailable', 'The client has gone')));
+  const output = async (stdout: Readable): Promise<void> => {
+    for await (const chunk of stdout.iterator({ destroyOnReturn: false })) {
+      if (body.write(chunk)) continue;
+      const stalled = clock.after(STALLED_MS, () => body.destroy());
+      await once(body, 'drain', { signal: gone.signal }).finally(() => clearTimeout(stalled));
+    }
+  };
+  restics
+    .transfer(caller, gone.signal, () => dump(restic, backup.id, whole, { signal: gone.signal, output }))
+    .then(
+      () => body.end(),
+      (error: Error) => body.destroy(error),
+    );
+  return { body, size: entry.type === 'file' ? entry.size : undefined };
+}

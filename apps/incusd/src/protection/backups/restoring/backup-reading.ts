@@ -1,0 +1,66 @@
+/** The description and the content of a backup. Nothing in a repository is trusted. */
+import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
+import type { BackupVolume, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { ReadIndex } from '@incus/drivers/documents/backup-index.js';
+import { readDocument } from '@incus/drivers/documents/read-document.js';
+import type { DescribedBackup, DescribedVolumeBackup } from '@incus/drivers/image/backup/backup-unpack.js';
+import { readIndex, restoreVolume } from '@incus/drivers/restic/restore-volume.js';
+import type { Fill } from '@incus/drivers/storage/contract/specs.js';
+import type { FoundBackup } from '../core/backup-catalog.js';
+import { type Progress, progressOf } from '../core/work-order.js';
+import type { Caller } from '../../../core/access/caller.js';
+import type { Operation } from '../../../core/operations/operation.js';
+import { warningsOf } from '../../../core/operations/operation-warnings.js';
+
+export interface RestoreWork {
+  readonly progress: Progress;
+  readonly warn: (text: string) => void;
+  readonly signal: AbortSignal;
+}
+
+/** The work of an operation that restores a backup. */
+export const restoring =
+  (caller: Caller, { backup }: FoundBackup, work: (warning: Caller, work: RestoreWork) => Promise<void>) =>
+  (operation: Operation, signal: AbortSignal): Promise<void> => {
+    const warn = warningsOf(operation);
+    return work({ ...caller, warn }, { progress: progressOf(operation), warn, signal }).catch((error: unknown) => {
+      throw faultFrom(`Failed to restore backup ${backup.id.slice(0, 8)}`, error);
+    });
+  };
+
+type Source = Pick<FoundBackup, 'restic' | 'backup'>;
+
+async function indexOf({ restic, backup }: Source, signal: AbortSignal): Promise<ReadIndex> {
+  const index: ReadIndex = await readDocument('backupIndex', await readIndex(restic, backup.id, signal));
+  // Rights were judged by the tags.
+  if (index.type !== backup.type || index.optimized || index.snapshots.length > 0) throw invalid('The description does not fit the backup');
+  return index;
+}
+
+export async function describedInstance(source: Source, signal: AbortSignal): Promise<DescribedBackup> {
+  const index = await indexOf(source, signal);
+  if (index.config === undefined) throw invalid('The backup has no description');
+  return { ...index, config: index.config };
+}
+
+export async function describedVolume(source: Source, signal: AbortSignal): Promise<DescribedVolumeBackup> {
+  const index = await indexOf(source, signal);
+  if (index.volumeConfig === undefined) throw invalid('The backup has no description');
+  return { ...index, config: index.volumeConfig };
+}
+
+export const fillFrom =
+  ({ restic, backup }: Source, hasDisk: boolean, { progress, warn, signal }: RestoreWork): Fill =>
+  (directory, target) =>
+    restoreVolume(restic, {
+      ...{ snapshot: backup.id, directory, signal, onProgress: progress.step('Writing'), onOmission: warn },
+      disk: hasDisk ? { target, bytes: backup.size } : undefined,
+    });
+
+/** The backup of a volume of a set. @throws Fault `forbidden` */
+export function partOf(found: FoundBackup, { backup: id, name }: BackupVolume): FoundBackup {
+  const backup: RepositoryBackup | undefined = found.reachable.find((one) => one.id === id);
+  if (backup === undefined) throw new Fault('forbidden', `You may not use the backups of volume ${quote(name)}, which this backup holds`);
+  return { ...found, backup };
+}

@@ -1,0 +1,41 @@
+import { randomBytes } from 'node:crypto';
+import { Inject, Injectable } from '@nestjs/common';
+import { type Peers, PeersOf } from '../../../core/member/peers.js';
+import type { WorkflowKind } from '../../../core/workflows/workflow-kind.js';
+import { Workflows } from '../../../core/workflows/workflows.js';
+import { ScratchInstances } from './scratch-instances.js';
+
+type Trial = (name: string) => Promise<void>;
+
+/** Lends a name to a scratch instance, and deletes that afterwards. The name is random, and known before the instance has an ID. */
+@Injectable()
+export class DrillWorkflow {
+  readonly kind: WorkflowKind<{ readonly name: string }, undefined, Trial> = {
+    name: 'drill',
+    recoveryTitle: 'Deleting the instance of a drill',
+    advice: 'The server deletes the instance of the drill later',
+    isLocal: true,
+    neverGivesUp: true,
+    recoveryContext: () => undefined,
+    steps: [
+      {
+        name: 'try',
+        do: ({ state }, trial) => trial(state.name),
+        undo: ({ state }) => this.scratch.remove(state.name),
+        isTemporary: true,
+      },
+    ],
+  };
+
+  constructor(
+    @Inject(Workflows) private readonly workflows: Workflows,
+    @Inject(ScratchInstances) private readonly scratch: ScratchInstances,
+    @PeersOf private readonly peers: Peers,
+  ) {}
+
+  run(project: string, trial: Trial): Promise<void> {
+    const name = `trial-${randomBytes(8).toString('hex')}`;
+    if (!this.peers.gate.has('workflows')) return this.scratch.withMarkerFile(name, trial);
+    return this.workflows.run(this.kind, { project, objects: () => [], state: { name }, context: undefined, request: trial });
+  }
+}

@@ -1,0 +1,143 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { notFound, publicMessageOf } from '@incus/base/fault.js';
+import type { BackupCheck, BackupRepositoryVerifyPost } from '@incus/api/storage/backup-repository.js';
+import { quote } from '@incus/api/values/go-text.js';
+import {
+  findBackupRepository,
+  type RepositoryDamage,
+  setRepositoryDamage,
+} from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import {
+  checkRepository,
+  clearUnreadableSnapshots,
+  type Damage,
+  dropDamagedData,
+  forgetSnapshots,
+  salvage,
+} from '@incus/drivers/restic/restic-upkeep.js';
+import { isReadable } from '@incus/drivers/restic/restore-volume.js';
+import type { Caller } from '../../../core/access/caller.js';
+import { StoreOf } from '../../../core/store.port.js';
+import { dropRecords } from '../core/backup-records.js';
+import { knownContents, knownDrafts } from '../core/repository-contents.js';
+import { checkRecords } from './record-checks.js';
+import { BACKUP_TAG, DAMAGED_TAG } from '../core/backup-labels.js';
+import { shownName } from '../core/subjects.js';
+import type { WorkOrder } from '../core/work-order.js';
+import { TrialRestores } from '../restoring/trial-restores.js';
+import { SourceChecks } from './source-checks.js';
+import { Findings } from '../jobs/job-claims.js';
+import { listBackupJobs, updateBackupJob } from '@incus/db/repositories/backups/backup-jobs.repository.js';
+
+type Report = (check: BackupCheck) => void;
+
+/** Proves that the backups of a repository can be restored. */
+@Injectable()
+export class RepositoryVerifier {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(SourceChecks) private readonly sources: SourceChecks,
+    @Inject(TrialRestores) private readonly trials: TrialRestores,
+  ) {}
+
+  /** @param show Gets the checks at the end, also when that is a failure. @throws Fault when a check fails */
+  async verify(post: BackupRepositoryVerifyPost, order: WorkOrder, show: (checks: readonly BackupCheck[]) => void): Promise<void> {
+    const checks: BackupCheck[] = [];
+    const report: Report = (check) => void checks.push(check);
+    try {
+      // First, so that a wrong name is refused before all data is read.
+      if (post.restore && order.caller !== undefined) await this.tryRestores(order.caller, post.name, order, report);
+      await this.checkData(post.repair, order, report);
+      checks.push(...(await checkRecords(this.store, order, post.repair)));
+      checks.push(...(await this.sources.checkAll(order)));
+    } finally {
+      show(checks);
+    }
+    const failed = checks.filter(({ error }) => error !== '');
+    if (failed[0] !== undefined)
+      throw new Findings(`${failed.length} of ${checks.length} checks failed, first ${failed[0].subject}: ${failed[0].error}`);
+  }
+
+  private async checkData(repairs: boolean, order: WorkOrder, report: Report): Promise<void> {
+    const { repository, restic, progress, signal } = order;
+    const run = { signal, onLocked: progress.onLocked, onShare: (share: number) => progress.step('Reading all data')(share, 1) };
+    const common = { kind: 'repository', subject: repository.name } as const;
+    progress.say('Checking the repository');
+    // A backup with a newer layout stops a repair before its first change.
+    if (repairs) await knownContents(restic, repository, signal);
+    let damage = await checkRepository(restic, run);
+    let note = '';
+    let blocking: string[] = [];
+    if (damage !== undefined) {
+      // Recorded before the long search below, so that new backups are read back during it.
+      await this.record(order, { text: damage.text, backups: [] });
+      if (repairs) {
+        blocking = await clearUnreadableSnapshots(restic, signal);
+        await dropDamagedData(restic, damage, run);
+      }
+      const lost = await this.unreadable(damage, order, repairs, report);
+      if (repairs) {
+        const drafts = await knownDrafts(restic, signal);
+        await forgetSnapshots(
+          restic,
+          drafts.map(({ id }) => id),
+          run,
+        );
+        await dropRecords(this.store, repository.id, lost);
+        await salvage(restic, lost, { from: BACKUP_TAG, to: DAMAGED_TAG }, run);
+        note = `Repaired: ${damage.text}`;
+        damage = await checkRepository(restic, run);
+      }
+    }
+    if (damage === undefined && (repository.damage !== undefined || note !== '')) await this.record(order, undefined);
+    const removal =
+      blocking.length === 0 ? '' : `. restic cannot remove ${blocking.join(', ')}. Remove that from the repository, and repair again`;
+    const advice = repairs ? removal : `. Run "incus backup verify ${repository.name} --repair"`;
+    report({ ...common, error: damage === undefined ? '' : `${damage.text}${advice}`, note });
+  }
+
+  /** Reads each backup, and takes those that fail out of the lists. @returns their IDs */
+  private async unreadable({ text }: Damage, order: WorkOrder, repairs: boolean, report: Report): Promise<string[]> {
+    const { repository, restic, progress, signal } = order;
+    const { backups } = await knownContents(restic, repository, signal);
+    const lost: string[] = [];
+    for (const [index, backup] of backups.entries()) {
+      progress.step('Looking for damaged backups')(index, backups.length);
+      if (await isReadable(restic, backup.id, signal)) continue;
+      lost.push(backup.id);
+      const subject = `${shownName(backup)} of ${backup.created_at} (${backup.id.slice(0, 8)})`;
+      const removed = { error: '', note: `It cannot be read. What is left of it has the tag ${DAMAGED_TAG} in restic` };
+      report({ kind: 'backup', subject, ...(repairs ? removed : { error: 'It cannot be read, and is no longer listed', note: '' }) });
+    }
+    await this.record(order, { text, backups: lost });
+    return lost;
+  }
+
+  private async tryRestores(caller: Caller, name: string, order: WorkOrder, report: Report): Promise<void> {
+    const { restic, signal } = order;
+    const all = await this.trials.latestIn({ ...caller, signal }, order);
+    const latest = all.filter(({ backup }) => [(backup.owner ?? backup).name, ''].includes(name));
+    if (latest.length === 0)
+      throw notFound(`${restic.shown} has no backup of ${name === '' ? 'an instance' : quote(name)} in project ${quote(caller.project)}`);
+    for (const found of latest) {
+      const outcome = await this.trials.try(caller, found, order).then(
+        (note) => ({ error: '', note }),
+        (error: unknown) => ({ error: publicMessageOf(error), note: '' }),
+      );
+      signal.throwIfAborted();
+      report({ kind: 'restore', subject: shownName({ ...found.backup, ...found.backup.owner }), ...outcome });
+    }
+  }
+
+  /** Backups stay on record until the repository is sound: a job may have added one during the search. */
+  private record({ repository }: WorkOrder, damage: RepositoryDamage | undefined): Promise<void> {
+    return this.store.transaction(async (tx) => {
+      const known = findBackupRepository(tx, repository.name)?.damage?.backups ?? [];
+      setRepositoryDamage(tx, repository.id, damage && { text: damage.text, backups: [...new Set([...known, ...damage.backups])] });
+      for (const job of listBackupJobs(tx))
+        if (job.repositoryId === repository.id && job.backup && damage?.backups.some((id) => id.startsWith(job.backup ?? '')))
+          updateBackupJob(tx, { ...job, backup: '', error: 'A verification could not read its last backup' });
+    });
+  }
+}

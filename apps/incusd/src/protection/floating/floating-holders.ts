@@ -1,0 +1,139 @@
+import { Injectable } from '@nestjs/common';
+import { isDeclaredOff } from '@incus/db/repositories/cluster/nodes-declared-off.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { type FloatingHolder, listHolders, UNLIMITED } from '@incus/db/repositories/networks/floating-holders.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { monotonicMs } from '@incus/drivers/network/floating/lan.js';
+import { ABSENCE_MS } from '../healing/terms.js';
+import { takingQuorumAlong } from '../healing/leaving-quorum.js';
+import { Log } from '../../core/log.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { routingOf } from '../../networks/listeners/mesh-targets.js';
+import { StoreOf } from '../../core/store.port.js';
+import { LEASE_MS } from './lease-times.js';
+
+/** Without a LAN to ask, a member that has only just started must first have had the chance to hear the holder. */
+const SILENT_MS = 1_000;
+/** After an outage of the whole network, the members find each other within this time. */
+const RECONNECT_MS = 3_000;
+const CALL_PAUSE_MS = 1_500;
+/** A holder counts as hung when its API has not answered for so long. For BGP no probe can confirm that. */
+const HUNG_MS = { lan: LEASE_MS, bgp: 10_000 } as const;
+
+interface SeenHolder extends FloatingHolder {
+  /** When this daemon first saw the row. */
+  readonly seenAtMs: number;
+  /** Where the address led at that time. Only for a promise. */
+  readonly routing: string | undefined;
+}
+
+interface Calls {
+  nextAtMs: number;
+  unansweredSinceMs: number | undefined;
+}
+
+/** Who holds each floating address, and whether that member may have failed. */
+@Injectable()
+export class FloatingHolders {
+  /** By address. */
+  rows: ReadonlyMap<string, SeenHolder> = new Map();
+  /** By the ID of the member. */
+  private readonly calls = new Map<number, Calls>();
+  private cutOffAtMs = -Infinity;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @PeersOf private readonly peers: Peers,
+    @Log private readonly log: Log,
+  ) {}
+
+  get hasTable(): boolean {
+    return this.peers.gate.has('meshNetworks');
+  }
+
+  get hasOtherMembers(): boolean {
+    return this.peers.others().length > 0;
+  }
+
+  read(): void {
+    const seen = (row: FloatingHolder, former = this.rows.get(row.address)): SeenHolder =>
+      former?.id === row.id && former.nodeId === row.nodeId && former.promisedMs === row.promisedMs
+        ? former
+        : { ...row, seenAtMs: monotonicMs(), routing: row.promisedMs === 0 ? undefined : this.routingOf(row.address) };
+    const rows = this.hasTable ? this.store.readNow(listHolders) : [];
+    this.rows = new Map(rows.map((row) => [row.address, seen(row)]));
+    for (const id of this.calls.keys()) if (!rows.some(({ nodeId }) => nodeId === id)) this.calls.delete(id);
+  }
+
+  /** Call in every round. A member that is cut off cannot tell whether a holder has failed. */
+  noteContact(): void {
+    if (this.store.log.status().leader !== undefined || this.peers.others().some((node) => this.peers.isHeard(node))) return;
+    this.cutOffAtMs = monotonicMs();
+    this.calls.clear();
+  }
+
+  /** Whether the quorum ends with a member while others still need it for their addresses. */
+  dependOn(member: number): boolean {
+    const needsQuorum = ({ nodeId, promisedMs }: FloatingHolder): boolean => nodeId !== member && promisedMs === 0;
+    return [...this.rows.values()].some(needsQuorum) && takingQuorumAlong(this.store).includes(member);
+  }
+
+  /** Whether the holder's host ends its hold when it hears a different one on the LAN. A takeover then ignores its promise. */
+  givesWay({ link, promisedMs }: FloatingHolder): boolean {
+    return link !== '' && [ABSENCE_MS, UNLIMITED].includes(promisedMs) && this.peers.gate.has('watchedAddresses');
+  }
+
+  /** Whether the targets have changed or moved since the holder's daemon left. */
+  hasStaleRules(address: string): boolean {
+    const holder = this.rows.get(address);
+    const node = holder && this.peers.find(holder.nodeId);
+    // A daemon that is starting writes the rules sooner than the address could move.
+    if (node === undefined || this.peers.isHeard(node)) return false;
+    return holder?.routing !== undefined && holder.routing !== this.routingOf(address);
+  }
+
+  /**
+   * Whether this member may take the address of a different one, unless it still answers on the LAN. Ask in every round.
+   * @param link This member's interface for it.
+   */
+  isAbandoned(address: string, link: string): boolean {
+    const holder = this.rows.get(address);
+    const node = holder && this.peers.find(holder.nodeId);
+    if (holder === undefined || node === undefined || this.isPromised(holder, link)) return false;
+    if (monotonicMs() < this.cutOffAtMs + RECONNECT_MS) return false;
+    if (this.peers.isHeard(node) && !this.peers.isStalled(node)) return this.unansweredMs(node) >= HUNG_MS[link === '' ? 'bgp' : 'lan'];
+    this.calls.delete(node.id);
+    return link !== '' || this.peers.silentMs(node.identity?.member ?? '') >= SILENT_MS;
+  }
+
+  private isPromised(holder: SeenHolder, link: string): boolean {
+    const { nodeId, promisedMs, seenAtMs } = holder;
+    if (promisedMs !== UNLIMITED && monotonicMs() >= seenAtMs + promisedMs) return false;
+    if (this.givesWay(holder) && link !== '') return false;
+    return !this.store.readNow((view) => isDeclaredOff(view, nodeId));
+  }
+
+  /** The log has a thread of its own, so only a call shows that the thread runs which renews the holds. */
+  private unansweredMs(node: NodeRecord): number {
+    const calls = this.calls.get(node.id) ?? { nextAtMs: 0, unansweredSinceMs: undefined };
+    this.calls.set(node.id, calls);
+    if (monotonicMs() >= calls.nextAtMs) void this.call(node, calls);
+    return calls.unansweredSinceMs === undefined ? 0 : monotonicMs() - calls.unansweredSinceMs;
+  }
+
+  private async call(node: NodeRecord, calls: Calls): Promise<void> {
+    calls.nextAtMs = Infinity;
+    calls.unansweredSinceMs ??= monotonicMs();
+    try {
+      await this.peers.call(node, 'clock', undefined, { timeoutMs: LEASE_MS });
+      calls.unansweredSinceMs = undefined;
+    } catch (err) {
+      this.log.debug({ err, member: node.name }, 'the holder of a floating address does not answer');
+    }
+    calls.nextAtMs = monotonicMs() + CALL_PAUSE_MS;
+  }
+
+  private routingOf(address: string): string {
+    return this.store.readNow((view) => routingOf(view, address));
+  }
+}

@@ -1,0 +1,96 @@
+import { Injectable } from '@nestjs/common';
+import { findAwaitedUntil, setAwaited } from '@incus/db/repositories/cluster/nodes-awaited.repository.js';
+import { isDeclaredOff } from '@incus/db/repositories/cluster/nodes-declared-off.repository.js';
+import { type NodeRecord, nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { hasMajority } from '@incus/db/store/proposals.js';
+import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../core/clock.js';
+import { Log } from '../../core/log.js';
+import { Loop } from '../../core/loop.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { rounds } from '../../core/member/rounds.js';
+import { StoreOf } from '../../core/store.port.js';
+import { healable } from './failovers.js';
+
+const ROUND_MS = 250;
+/** No host reboots faster, and a busy member is rarely silent for longer. An election does not count: it has a majority. */
+const OUTAGE_MS = 5_000;
+/** The recorded time is corrected if it is off by more, as after a second outage or a change of the key. */
+const SHOWN_ERROR_MS = 5_000;
+
+/**
+ * Finds the members that have not served since the cluster regained its quorum. They probably lost power with the others and are
+ * still booting, so healing starts no older copy of their instances for `cluster.cold_start_wait` (decision 94).
+ */
+@Injectable()
+export class ColdStart {
+  /** By node ID: that it has served, or since when it is missed, by `performance.now`. Every member keeps this, because any may lead next. */
+  private readonly members = new Map<number, 'served' | number>();
+  private noMajoritySinceMs: number | undefined;
+  private readonly loop = new Loop(
+    () => this.observe(),
+    (err) => this.log.error({ err }, 'could not check which members have returned'),
+  );
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @PeersOf private readonly peers: Peers,
+    @Log private readonly log: Log,
+  ) {}
+
+  start(): void {
+    this.observe();
+    this.loop.every(rounds(this.store, ROUND_MS));
+  }
+
+  stop(): Promise<void> {
+    return this.loop.stop();
+  }
+
+  /** The leader calls this before it heals. @throws Fault `unavailable` */
+  async recordAwaited(): Promise<void> {
+    if (!this.peers.gate.has('clusterShutdown')) return;
+    this.observe();
+    for (const node of nodesNow(this.store)) {
+      const endMs = this.endOfWaitMs(node);
+      const recorded = this.recordedEnd(node);
+      const isRight = endMs === undefined ? recorded === undefined : Math.abs(Date.parse(recorded ?? '') - endMs) < SHOWN_ERROR_MS;
+      if (isRight) continue;
+      const endsAt = endMs === undefined ? undefined : new Date(endMs).toISOString().replace(/\.\d+/, '');
+      await this.store.transaction(async (tx) => setAwaited(tx, node.id, endsAt));
+      if (endsAt === undefined) this.log.info({ member: node.name }, 'no longer waiting for a member after a cold start');
+    }
+  }
+
+  private observe(): void {
+    const others = this.peers.others();
+    if (others.length === 0) return this.members.clear();
+    const nowMs = performance.now();
+    this.noMajoritySinceMs = hasMajority(this.store.log.status()) ? undefined : (this.noMajoritySinceMs ?? nowMs);
+    if (nowMs - (this.noMajoritySinceMs ?? nowMs) >= OUTAGE_MS) return this.members.clear();
+    for (const node of others) {
+      const known = this.members.get(node.id);
+      const runsWithoutDaemon = this.peers.isHostUp(node) && !this.peers.isUp(node);
+      // A member that starts is heard a moment before its note says so.
+      const isServing = this.peers.isServing(node) && this.peers.presenceOf(node) !== undefined;
+      if (isServing || runsWithoutDaemon) this.members.set(node.id, 'served');
+      // The leader may have seen an outage that this member has not.
+      else if (known === undefined || (known === 'served' && this.recordedEnd(node) !== undefined)) this.members.set(node.id, nowMs);
+    }
+  }
+
+  /** @returns The time of day at which the wait ends. Undefined: nothing waits for the member. */
+  private endOfWaitMs(node: NodeRecord): number | undefined {
+    const known = this.members.get(node.id);
+    if (typeof known !== 'number') return undefined;
+    const leftMs = known + globalConfigNow(this.store).int('cluster.cold_start_wait') * 1000 - performance.now();
+    if (leftMs <= 0) return undefined;
+    const isNeeded = this.store.readNow((view) => !isDeclaredOff(view, node.id) && healable(view, node).length > 0);
+    return isNeeded ? clock.nowMs() + leftMs : undefined;
+  }
+
+  private recordedEnd({ id }: NodeRecord): string | undefined {
+    return this.store.readNow((view) => findAwaitedUntil(view, id));
+  }
+}

@@ -1,0 +1,72 @@
+import { pastMs } from '@incus/base/clock.js';
+import { REPLICATION_MAX_AGE } from '@incus/api/instances/replication.js';
+import { replicationIntervalMs, replicationMaxAgeMs } from '@incus/api/instances/replication-config.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { completeCopies, isFinal, planReplication, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
+import type { View } from '@incus/db/store/store.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import type { Labelled, Layout } from '@incus/scheduler/layout.js';
+import { portObstacles } from '../../instances/placement/taken-ports.js';
+import { whyOwnerIsAwaited } from './absent-owner.js';
+
+/** The members whose complete copy is still wanted, newest copy first. */
+export const holdersOf = (plan: ReplicationPlan): NodeRecord[] =>
+  completeCopies(plan).flatMap(({ nodeId }) => plan.targets.find(({ id }) => id === nodeId) ?? []);
+
+/** How much of its changes the copy on a member lacks if the instance ends at this time. */
+export function lossMs(view: View, plan: ReplicationPlan, nodeId: number, lostAtMs: number): number {
+  const copy = completeCopies(plan).find((one) => one.nodeId === nodeId);
+  if (copy !== undefined && isFinal(view, plan, copy)) return 0;
+  return Math.max(0, lostAtMs - (pastMs(copy?.takenAt, lostAtMs) ?? -Infinity));
+}
+
+/** Why healing must not start the copy on a member without asking. */
+export function needsConsent(view: View, plan: ReplicationPlan, nodeId: number, lostAtMs: number): string | undefined {
+  const { instance } = plan;
+  const awaited = whyOwnerIsAwaited(view, instance, completeCopies(plan).find((one) => one.nodeId === nodeId)?.mark ?? '');
+  const isOld = lossMs(view, plan, nodeId, lostAtMs) > replicationMaxAgeMs(instance.expandedConfig);
+  return isOld ? `its copy is older than ${REPLICATION_MAX_AGE}` : awaited;
+}
+
+/**
+ * The holders in the order in which a failover tries them. First come those that the instances which must stay with this one can follow to.
+ * A preferred rule costs at most one replication interval of data: it decides only among the copies that are that close to the newest.
+ * @param degraded Members with a stalled pool or share. They are avoided at the same cost at most.
+ */
+export function rankedHolders(
+  view: View,
+  plan: ReplicationPlan,
+  instance: Labelled | undefined,
+  layout: Layout,
+  degraded: readonly string[] = [],
+): NodeRecord[] {
+  const holders = holdersOf(plan);
+  const taken = portObstacles(view, plan.instance);
+  if (instance === undefined && degraded.length === 0 && taken.size === 0) return holders;
+  const takenMs = (node: NodeRecord | undefined): number =>
+    Date.parse(completeCopies(plan).find(({ nodeId }) => nodeId === node?.id)?.takenAt ?? '');
+  const oldestMs = takenMs(holders[0]) - replicationIntervalMs(plan.instance.expandedConfig);
+  const followers = (instance === undefined ? [] : layout.others(instance)).flatMap(({ project, name, rule, standing }) => {
+    const tie = [instance?.rule, rule].find((one) => one?.policy === 'together' && one.isRequired);
+    if (tie === undefined || standing !== 'leaving') return [];
+    const follower = getInstance(view, project, name);
+    const blocked = portObstacles(view, follower);
+    return [
+      { scope: tie.scope, copies: holdersOf(planReplication(view, follower, isSharedPool)).filter((node) => !blocked.has(node.name)) },
+    ];
+  });
+  return holders
+    .map((node) => ({
+      node,
+      isBlocked: taken.has(node.name),
+      left: followers.filter(({ scope, copies }) => !copies.some(({ name }) => layout.isSamePlace(scope, name, node.name))).length,
+      isAvoided: takenMs(node) < oldestMs || degraded.includes(node.name),
+      cost: takenMs(node) >= oldestMs ? layout.judge(instance, node.name).cost : Number.MAX_SAFE_INTEGER,
+    }))
+    .sort(
+      (a, b) =>
+        Number(a.isBlocked) - Number(b.isBlocked) || a.left - b.left || Number(a.isAvoided) - Number(b.isAvoided) || a.cost - b.cost,
+    )
+    .map(({ node }) => node);
+}

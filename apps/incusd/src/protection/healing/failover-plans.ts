@@ -1,0 +1,176 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { publicMessageOf } from '@incus/base/fault.js';
+import type { FailoverProtection } from '@incus/api/cluster/protection.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { isExempt } from '@incus/db/repositories/cluster/lease-exemptions.repository.js';
+import { EXEMPT, findFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { type NodeRecord, nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findFailover } from '@incus/db/repositories/replication/failovers.repository.js';
+import {
+  failoverObstacle,
+  planReplication,
+  replicatedInstances,
+  type ReplicationPlan,
+} from '@incus/db/repositories/replication/replication-plans.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import type { Candidate } from '@incus/scheduler/placement.js';
+import { clock } from '../../core/clock.js';
+import { mayLeaveMember } from '../../cluster/evacuation/movable-instances.js';
+import { PlacementFacts } from '../../instances/core/placement-facts.js';
+import { isStartProtected } from '../../instances/core/security-keys.js';
+import { keepsQuorumWithout } from '../../core/member/fault-tolerance.js';
+import { staysWithMember } from '../replication/core/replication-status.js';
+import { StoreOf } from '../../core/store.port.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { acrossCuts } from '../../core/member/cut-links.js';
+import { holdersOf, lossMs, needsConsent } from './copy-holders.js';
+import { Failovers } from './failovers.js';
+import { MemberHealing, targetOf } from './member-healing.js';
+import { sharedInstances } from './shared-roots.js';
+import { ABSENCE_MS, fencedByMs, healingThresholdMs } from './terms.js';
+import { leaseToAwaitMs, markOffAdvice } from './absent-owner.js';
+
+export const noFailover = (status: 'blocked' | 'none', reason: string): FailoverProtection => ({
+  ...{ status, reason, member: '', loses_seconds: null, proven_at: null },
+});
+
+export const NO_COPY_YET = 'It has no complete copy';
+const STAYS_STOPPED = 'It stays stopped there, because security.protection.start is set';
+const HEALING_OFF = noFailover('none', 'cluster.healing_threshold is not set');
+
+/** A dry run of healing: what would become of the instances of a member if it were lost now. It decides with the same code. */
+@Injectable()
+export class FailoverPlans {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(Failovers) private readonly failovers: Failovers,
+    @Inject(MemberHealing) private readonly healing: MemberHealing,
+    @Inject(PlacementFacts) private readonly facts: PlacementFacts,
+    @PeersOf private readonly peers: Peers,
+  ) {}
+
+  /** @returns By ID, for the instances that are replicated or on a shared pool. */
+  async of(node: NodeRecord): Promise<Map<number, FailoverProtection>> {
+    const common = this.obstacleOf(node);
+    const found = this.store.readNow((view) => {
+      const plans = replicatedInstances(view, node.id).map((instance) => planReplication(view, instance, isSharedPool));
+      const candidates = plans.length === 0 || common !== undefined ? [] : this.facts.candidates(view);
+      return new Map(
+        plans.map((plan) => [
+          plan.instance.id,
+          {
+            ...(common ?? this.withCuts(plan, this.ofCopies(view, plan, candidates))),
+            proven_at: findFailover(view, plan.instance.id)?.at ?? null,
+          },
+        ]),
+      );
+    });
+    const shared = this.store.readNow((view) => [...sharedInstances(view, node.id)].flatMap((id) => findInstanceById(view, id) ?? []));
+    const planned = common === undefined ? await this.healing.planShared(node).catch(publicMessageOf) : [];
+    const byId = new Map(typeof planned === 'string' ? [] : planned.map((plan) => [plan.instance.id, plan]));
+    for (const instance of shared) {
+      const plan = byId.get(instance.id);
+      const [member, reason] = plan === undefined ? [undefined, typeof planned === 'string' ? planned : ''] : [targetOf(plan), plan.reason];
+      found.set(
+        instance.id,
+        this.store.readNow((view) => ofShared(view, instance, member, reason, common)),
+      );
+    }
+    for (const [id, one] of found)
+      if (one.status === 'automatic' && this.isStartProtected(id)) found.set(id, { ...one, reason: STAYS_STOPPED });
+    const delay = this.delayOf(node);
+    for (const [id, one] of found) if (one.status === 'automatic' && delay !== undefined) found.set(id, { ...one, reason: delay });
+    return found;
+  }
+
+  private delayOf(node: NodeRecord): string | undefined {
+    const leaseMs = this.store.readNow((view) => leaseToAwaitMs(view, node.id)) ?? 0;
+    if (leaseMs < ABSENCE_MS || !this.mayBeOff(node)) return undefined;
+    return `Healing waits up to ${Math.ceil(fencedByMs(leaseMs) / 60_000)} minutes for the lease of ${quote(node.name)}. ${markOffAdvice(node.name)}`;
+  }
+
+  private mayBeOff(node: NodeRecord): boolean {
+    return !this.peers.isHostUp(node) && this.peers.cutFrom(node).length === 0;
+  }
+
+  private isStartProtected(id: number): boolean {
+    const instance = this.store.readNow((view) => findInstanceById(view, id));
+    return instance !== undefined && isStartProtected(instance);
+  }
+
+  /** What keeps all instances of the member from a failover. */
+  private obstacleOf(node: NodeRecord): FailoverProtection | undefined {
+    const name = quote(node.name);
+    if (healingThresholdMs(globalConfigNow(this.store)) === undefined) return HEALING_OFF;
+    if (node.state === 'evacuated') return noFailover('none', `Member ${name} is evacuated`);
+    const status = acrossCuts(this.store.log.status(), this.peers.cutLinks(), node.identity?.member);
+    const nodes = nodesNow(this.store);
+    if (!keepsQuorumWithout(status, nodes, [node.id])) {
+      const silent = new Set(status.members.flatMap(({ id, reachable }) => (reachable ? [] : [id])));
+      const away = nodes.filter(({ id, identity }) => id !== node.id && silent.has(identity?.member ?? ''));
+      const remedy = away.length === 0 ? 'Add a third member' : this.remedyFor(away);
+      return noFailover('blocked', `The cluster would have no quorum without ${name}. ${remedy}`);
+    }
+    if (this.store.readNow((view) => leaseToAwaitMs(view, node.id)) !== undefined) return undefined;
+    const advice = this.mayBeOff(node) ? `. ${markOffAdvice(node.name)}` : '';
+    return noFailover('blocked', `Member ${name} has no lease, so nothing proves that its instances have stopped${advice}`);
+  }
+
+  private remedyFor(away: readonly NodeRecord[]): string {
+    const [cut] = away.flatMap((node) => this.peers.cutFrom(node).map(({ name }) => `${quote(node.name)} and ${quote(name)}`));
+    return cut === undefined ? `Bring back ${away.map(({ name }) => quote(name)).join(', ')}` : `Repair the link between ${cut}`;
+  }
+
+  /** A member that reaches both ends of a cut link would see nothing wrong. */
+  private withCuts(plan: ReplicationPlan, found: FailoverProtection): FailoverProtection {
+    const holders = holdersOf(plan);
+    const cutOff = holders.filter((node) => this.peers.cutFrom(node).some(({ isLeader }) => isLeader));
+    if (cutOff.length > 0 && cutOff.length === holders.length)
+      return noFailover('blocked', `The leader reaches no member that has a copy. ${this.remedyFor(cutOff)}`);
+    const notes = holders
+      .filter((node) => this.peers.cutFrom(node).some(({ name }) => name === plan.instance.location))
+      .map(({ name }) => `The copy on ${quote(name)} is not updated, because the link to it is cut`);
+    return { ...found, reason: [found.reason, ...notes].filter(Boolean).join('. ') };
+  }
+
+  private ofCopies(view: View, plan: ReplicationPlan, candidates: Candidate[]): FailoverProtection {
+    if (holdersOf(plan).length === 0) return noFailover('blocked', failoverObstacle(view, plan) ?? NO_COPY_YET);
+    const fence = findFence(view, plan.instance.nodeId);
+    const lostAtMs = fence === undefined ? clock.nowMs() : Date.parse(fence.fencedAt);
+    const choose = (unaskedAtMs: number | undefined): NodeRecord | string => {
+      try {
+        return this.failovers.choose(view, plan, { member: undefined, isLost: true, unaskedAtMs }, candidates);
+      } catch (error) {
+        return publicMessageOf(error);
+      }
+    };
+    const unasked = staysWithMember(plan.instance) ? 'cluster.evacuate keeps it on its member' : choose(lostAtMs);
+    const target = typeof unasked === 'string' ? choose(undefined) : unasked;
+    if (typeof target === 'string') return noFailover('blocked', target);
+    const lostMs = lossMs(view, plan, target.id, lostAtMs);
+    return {
+      status: typeof unasked === 'string' ? 'manual' : 'automatic',
+      member: target.name,
+      loses_seconds: lostMs === Infinity ? null : Math.ceil(lostMs / 1000),
+      reason: typeof unasked === 'string' ? (needsConsent(view, plan, target.id, lostAtMs) ?? unasked) : '',
+      proven_at: null,
+    };
+  }
+}
+
+function ofShared(
+  view: View,
+  instance: InstanceRecord,
+  member: string | undefined,
+  reason: string,
+  common: FailoverProtection | undefined,
+): FailoverProtection {
+  if (!mayLeaveMember(view, instance)) return noFailover('none', reason || 'Its configuration keeps it on its member');
+  if (common !== undefined) return common;
+  if (member === undefined) return noFailover('blocked', reason);
+  if (isExempt(view, instance.id, instance.nodeId)) return noFailover('blocked', EXEMPT);
+  return { status: 'automatic', member, loses_seconds: 0, reason: '', proven_at: null };
+}

@@ -1,0 +1,153 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict, Fault, messageOf } from '@incus/base/fault.js';
+import { recordOrigin } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
+import { type FenceRecord, findFence, takeInstance } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { findNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { type InstancePlan, type MovableInstance, withStartProtection } from '@incus/scheduler/evacuation.js';
+import { MovableInstances } from '../../cluster/evacuation/movable-instances.js';
+import { PlanRunner } from '../../cluster/evacuation/plan-runner.js';
+import { lifecycleEvent } from '../../core/events/event-hub.js';
+import { requireMovePlacement } from '../../instances/core/placement-rules.js';
+import { Log } from '../../core/log.js';
+import type { Operation } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
+import { StoreOf } from '../../core/store.port.js';
+import { Failovers } from './failovers.js';
+import { sharedInstances } from './shared-roots.js';
+
+/** The member that healing gives the instance to. Undefined: it stays. */
+export const targetOf = ({ steps }: InstancePlan): string | undefined => steps.find((step) => step.kind === 'move')?.to;
+
+/**
+ * Starts the instances of a fenced member on other members. `HealingService` decides when that is safe. The state of the member does not
+ * change, so it is in service again as soon as it is back.
+ */
+@Injectable()
+export class MemberHealing {
+  /** IDs of instances. A start may outlast the pause between two attempts to heal. */
+  private readonly starting = new Set<number>();
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(MovableInstances) private readonly instances: MovableInstances,
+    @Inject(PlanRunner) private readonly runner: PlanRunner,
+    @Inject(OperationsService) private readonly operations: OperationsService,
+    @Inject(Failovers) private readonly failovers: Failovers,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** @returns Whether nothing is left to do. */
+  async heal(node: NodeRecord, fence: FenceRecord): Promise<boolean> {
+    let isComplete = false;
+    const operation = this.operations.begin(undefined, {
+      description: 'Healing cluster',
+      project: '',
+      run: async (begun, signal) => void (isComplete = await this.moveAll(begun, node, fence, signal)),
+    });
+    await operation.done;
+    return isComplete;
+  }
+
+  /** For a member that is back, so that no further attempt to heal follows. */
+  async startTaken(node: NodeRecord): Promise<void> {
+    const due = (await this.notStarted(node)).filter(({ id, ranBefore }) => ranBefore && !this.starting.has(id));
+    if (due.length === 0) return;
+    const run = (operation: Operation, signal: AbortSignal): Promise<void> => this.startAll(operation, due, signal);
+    await this.operations.begin(undefined, { description: 'Healing cluster', project: '', run }).done;
+  }
+
+  /** Where the member's instances on shared pools go if it is lost now. */
+  async planShared(node: NodeRecord): Promise<readonly InstancePlan[]> {
+    const shared = this.store.readNow((view) => sharedInstances(view, node.id));
+    if (shared.size === 0) return [];
+    const { instances, candidates } = await this.instances.of(node);
+    // Nothing of them runs any more, whatever was heard last.
+    const lost = instances.flatMap((one) => (shared.has(one.id) ? [{ ...one, isRunning: false, canMoveLive: false }] : []));
+    return (await this.instances.plan({ member: node.name, instances: lost, candidates, mode: 'auto', isResumed: true }, true)).plans;
+  }
+
+  private async moveAll(operation: Operation, node: NodeRecord, fence: FenceRecord, signal: AbortSignal): Promise<boolean> {
+    const { instances } = await this.instances.of(node);
+    // These have the fewest members to choose from, so the others are placed with regard to them.
+    const copies = await this.failovers.takeAll(node, fence);
+    const shared = await this.takeShared(node, fence);
+    // An instance that has failed over twice may still have its first member as its origin.
+    const taken = instances.filter(({ id }) => copies.taken.has(id) || shared.taken.has(id));
+    const earlier = await this.notStarted(node);
+    const due = [...new Map([...taken, ...earlier].map((one) => [one.id, one])).values()].filter(({ ranBefore }) => ranBefore);
+    const fresh = due.filter(({ id }) => !this.starting.has(id));
+    await this.startAll(operation, fresh, signal);
+    const isComplete = copies.isComplete && shared.isComplete && fresh.length === due.length;
+    if (isComplete && taken.length + due.length > 0) await this.announce(node, fence);
+    return isComplete;
+  }
+
+  private async takeShared(
+    node: NodeRecord,
+    fence: FenceRecord,
+  ): Promise<{ readonly taken: ReadonlySet<number>; readonly isComplete: boolean }> {
+    const taken = new Set<number>();
+    let isComplete = true;
+    const giveUp = (instance: string | undefined, reason: string): void => {
+      isComplete = false;
+      this.log.warn({ instance, reason }, 'instance of a lost member not restarted elsewhere');
+    };
+    for (const plan of (await this.planShared(node).catch((error: unknown) => giveUp(undefined, messageOf(error)))) ?? []) {
+      const [{ id, name }, to] = [plan.instance, targetOf(plan)];
+      if (plan.isStranded === true) giveUp(name, plan.reason);
+      if (to === undefined) continue;
+      await this.take(fence, id, to).then(
+        () => {
+          taken.add(id);
+          this.log.info({ instance: name, from: node.name, to }, 'took over an instance of a lost member');
+        },
+        (error: unknown) => giveUp(name, messageOf(error)),
+      );
+    }
+    return { taken, isComplete };
+  }
+
+  private take(fence: FenceRecord, id: number, to: string): Promise<void> {
+    return this.store.transaction(async (tx) => {
+      const [target, before] = [findNode(tx, to), findInstanceById(tx, id)];
+      if (target === undefined) throw conflict(`Cluster member ${JSON.stringify(to)} no longer exists`);
+      if (before !== undefined) requireMovePlacement(tx, { before, after: before, isScheduled: true }, target.id);
+      takeInstance(tx, fence, id, target.id);
+      recordOrigin(tx, id, fence.nodeId);
+    });
+  }
+
+  /** @throws Fault that names those which did not start */
+  private async startAll(operation: Operation, instances: readonly MovableInstance[], signal: AbortSignal): Promise<void> {
+    const plans = instances.map((instance) =>
+      withStartProtection({ instance, steps: [{ kind: 'start' }], reason: 'ran on the lost member' }),
+    );
+    const forget = (ended: readonly { readonly project: string; readonly name: string }[]): void => {
+      for (const { id, project, name } of instances)
+        if (ended.some((one) => one.project === project && one.name === name)) this.starting.delete(id);
+    };
+    for (const { id } of instances) this.starting.add(id);
+    const progress = (text: string): void => operation.updateMetadata({ healing_progress: text });
+    const results = await this.runner.run(undefined, plans, { progress, finished: (all) => forget(all.slice(-1)) }, signal);
+    const failed = results.filter(({ result }) => result === 'failed');
+    if (failed.length > 0) throw new Fault('internal', `Not started: ${failed.map(({ name, reason }) => `${name}: ${reason}`).join('; ')}`);
+  }
+
+  /** Those that an earlier attempt or leader had taken, and that do not run. */
+  private async notStarted(node: NodeRecord): Promise<MovableInstance[]> {
+    return (await this.instances.from(node)).filter(({ isRunning, location }) => !isRunning && this.isInService(location));
+  }
+
+  private isInService(member: string): boolean {
+    return this.store.readNow((view) => findNode(view, member))?.state === 'created';
+  }
+
+  private async announce(node: NodeRecord, fence: FenceRecord): Promise<void> {
+    await this.store.transaction(async (tx) => {
+      if (findFence(tx, node.id)?.token !== fence.token) return;
+      tx.emit(lifecycleEvent(undefined, { action: 'cluster-member-healed', path: ['cluster', 'members', node.name], name: node.name }));
+    });
+  }
+}

@@ -1,0 +1,18 @@
+import { notFound } from '@incus/base/fault.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { planReplication, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
+import type { View } from '@incus/db/store/store.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { instanceMoved } from '../../../core/member/instance-moved.js';
+
+/** @throws Fault unless the instance is on this member */
+export function planOn(view: View, instanceId: number, nodeId: number): ReplicationPlan {
+  const instance = findInstanceById(view, instanceId);
+  if (instance === undefined) throw notFound('Instance not found');
+  if (instance.nodeId !== nodeId) throw instanceMoved();
+  return planReplication(view, instance, isSharedPool);
+}
+
+/** Equal for plans whose volumes are in the same places. */
+export const placesOf = ({ volumes }: ReplicationPlan): string =>
+  JSON.stringify(volumes.map(({ id, pool, project, name }) => [id, pool, project, name]));

@@ -1,0 +1,97 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { deleteReplica, type ReplicaRecord } from '@incus/db/repositories/replication/replicas.repository.js';
+import { planReplication, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
+import type { Store } from '@incus/db/store/store.js';
+import { parseReplicaName, type ReplicaName } from '@incus/drivers/storage/layout/replica-names.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { Log } from '../../../core/log.js';
+import { PoolMounts } from '../../../storage/pools/pool-mounts.js';
+import { StoreOf } from '../../../core/store.port.js';
+import { ifAnswering } from '../../../core/stalls.js';
+import { ReplicaLocks } from './replica-locks.js';
+import { Spares } from './spares.js';
+import { DIVERGED, snapshotLabel } from './volume-trees.js';
+
+type Found = ReplicaName & { readonly pool: string; readonly remove: () => Promise<void> };
+
+/** Removes the replica trees that a row of this member no longer needs. Trees with any other key are never touched. */
+@Injectable()
+export class ReplicaSweeper {
+  /** The marks that this member is sending, each with the key of its row. */
+  private readonly sending = new Map<string, string>();
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(ReplicaLocks) private readonly locks: ReplicaLocks,
+    @Inject(Spares) private readonly spares: Spares,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** Protects the trees that `work` captures, and sweeps afterwards. */
+  async whileSending<T>(row: ReplicaRecord, mark: string, work: () => Promise<T>): Promise<T> {
+    this.sending.set(mark, row.key);
+    try {
+      return await work();
+    } finally {
+      this.sending.delete(mark);
+      void this.sweepLater(row.id);
+    }
+  }
+
+  /** Takes the row's lock. Never rejects: the next sweep tries again. */
+  async sweepLater(id: number): Promise<void> {
+    await this.locks
+      .run(id, (row) => this.sweep(row))
+      .catch((error: unknown) => this.log.warn({ err: error, replica: id }, 'could not remove outdated copies of an instance'));
+  }
+
+  /** Must be called while holding the row's lock. A row without an instance is deleted after its trees. */
+  async sweep(row: ReplicaRecord): Promise<void> {
+    if (row.state !== 'copy') return;
+    const { trees, isComplete } = await this.treesOf(row.key);
+    // Before the rows are read: a mark that is no longer being sent is in its row by then.
+    const sending = [...this.sending].filter(([, key]) => key === row.key).map(([mark]) => mark);
+    const plan = await this.store.read((view) => {
+      const instance = findInstanceById(view, row.instanceId ?? 0);
+      return instance === undefined ? undefined : planReplication(view, instance, isSharedPool);
+    });
+    // A move or a failover changes the row without its lock, and then needs all the trees.
+    if (plan !== undefined && plan.replicas.find(({ id }) => id === row.id)?.state !== 'copy') return;
+    // After a restore of the database, the only complete copy may have a mark that the row does not know.
+    if (plan !== undefined && row.takenAt !== undefined && !trees.some(({ label }) => label === row.mark)) return;
+    for (const tree of trees)
+      if (!sending.includes(tree.label) && (plan === undefined || !this.isNeeded(tree, row, plan))) await tree.remove();
+    if (plan !== undefined || sending.length > 0 || !isComplete) return;
+    this.spares.forget(row.key);
+    await this.store.transaction(async (tx) => deleteReplica(tx, row.id));
+  }
+
+  private isNeeded({ label, volumeId, pool }: Found, row: ReplicaRecord, { instance, volumes, replicas }: ReplicationPlan): boolean {
+    // On the instance's own member, these are the bases of the next streams.
+    if (row.nodeId === instance.nodeId) return replicas.some(({ mark }) => mark === label);
+    if (label === row.mark) return true;
+    const volume = volumes.find((one) => one.id === volumeId && one.pool === pool);
+    if (volume === undefined) return false;
+    if (label === DIVERGED) return row.takenAt === undefined;
+    return label === this.spares.of(row.key).get(volumeId)?.label || volume.snapshots.some(({ id }) => snapshotLabel(id) === label);
+  }
+
+  private async treesOf(key: string): Promise<{ readonly trees: Found[]; readonly isComplete: boolean }> {
+    const found: Found[] = [];
+    let isComplete = this.mounts.names.every((pool) => this.mounts.isAvailable(pool));
+    for (const pool of this.mounts.names.filter((name) => this.mounts.isUsable(name))) {
+      const { driver, spec } = this.mounts.usable(pool);
+      const { replicas } = driver;
+      if (replicas === undefined || isSharedPool(spec)) continue;
+      const listed = await ifAnswering({ pool }, () => replicas.list(spec));
+      if (listed === undefined) isComplete = false;
+      for (const tree of listed ?? []) {
+        const name = parseReplicaName(tree.diskName);
+        if (name?.key === key) found.push({ ...name, pool, remove: () => replicas.remove(spec, tree) });
+      }
+    }
+    return { trees: found, isComplete };
+  }
+}

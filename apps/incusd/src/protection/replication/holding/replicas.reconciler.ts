@@ -1,0 +1,98 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { type ReplicaRecord, replicasOn, transitionalReplicasOn } from '@incus/db/repositories/replication/replicas.repository.js';
+import type { Commit, Store } from '@incus/db/store/store.js';
+import { clock } from '../../../core/clock.js';
+import { Log } from '../../../core/log.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
+import { StoreOf } from '../../../core/store.port.js';
+import { ReplicaErrors } from '../core/replica-errors.js';
+import { isUnanswered } from '../../../core/member/unanswered.js';
+import { RoleChanges } from './role-changes.js';
+
+const RETRY_MS = { first: 1_000, max: 60_000 };
+/** An attempt costs nothing while the other member is away, and the instance has no copy until one succeeds. */
+const UNANSWERED_RETRY_MS = 4_000;
+/** A member that returns may have hundreds of instances to send back. */
+const RESCUES_AT_ONCE = 2;
+
+const changesRoles = ({ changes }: Commit): boolean =>
+  changes.some(({ table, before, after }) =>
+    table === 'replicas'
+      ? before?.['state'] !== after?.['state'] || before?.['instance_id'] !== after?.['instance_id']
+      : table === 'instances' && after === undefined,
+  );
+
+/** Makes this member follow the states of its rows in `replicas`, now and after every change. */
+@Injectable()
+export class ReplicasReconciler {
+  private readonly underway = new Map<number, { readonly row: ReplicaRecord; readonly done: Promise<void> }>();
+  /** The rows that wait for their next attempt, and how many were made. */
+  private readonly retries = new Map<number, { readonly state: string; readonly count: number; timer: NodeJS.Timeout | undefined }>();
+  private unwatch: (() => void) | undefined;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(RoleChanges) private readonly changes: RoleChanges,
+    @Inject(ReplicaErrors) private readonly errors: ReplicaErrors,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** Call before any instance is started. */
+  start(): void {
+    this.unwatch = this.store.watch((commit) => void (changesRoles(commit) && this.reconcile()), { onGap: () => this.reconcile() });
+    this.reconcile();
+    void this.sweepAll().catch((error: unknown) => this.log.warn({ err: error }, 'could not remove outdated copies of instances'));
+  }
+
+  async stop(): Promise<void> {
+    this.unwatch?.();
+    this.unwatch = undefined;
+    for (const { timer } of this.retries.values()) clearTimeout(timer);
+    this.changes.interruptAll();
+    await Promise.all([...this.underway.values()].map(({ done }) => done));
+  }
+
+  /** For what a crash has left. */
+  private async sweepAll(): Promise<void> {
+    for (const row of this.store.readNow((view) => replicasOn(view, this.thisMember.id)))
+      if (this.unwatch !== undefined) await this.changes.sweep(row);
+  }
+
+  private reconcile(): void {
+    if (this.unwatch === undefined || !this.thisMember.isClustered) return;
+    const rows = this.store.readNow((view) => transitionalReplicasOn(view, this.thisMember.id));
+    for (const id of this.retries.keys()) if (!rows.some((row) => row.id === id)) this.retries.delete(id);
+    for (const row of rows) {
+      const [retry, running] = [this.retries.get(row.id), this.underway.get(row.id)];
+      // A promotion takes the instance's lock at once, even while the last steps of an earlier role are under way.
+      const isBusy = running !== undefined && (row.state !== 'promoting' || running.row.state === 'promoting');
+      if (isBusy || (retry?.timer !== undefined && retry.state === row.state)) continue;
+      const rescues = [...this.underway.values()].filter((one) => one.row.state === 'diverged').length;
+      if (row.state !== 'diverged' || rescues < RESCUES_AT_ONCE) this.underway.set(row.id, { row, done: this.attempt(row) });
+    }
+  }
+
+  private async attempt(row: ReplicaRecord): Promise<void> {
+    const work = row.state === 'promoting' ? this.changes.promote(row) : this.changes.leave(row);
+    let pauseMsMax = RETRY_MS.max;
+    await work.catch(async (error: unknown) => {
+      if (isUnanswered(error)) pauseMsMax = UNANSWERED_RETRY_MS;
+      if (this.unwatch !== undefined) await this.errors.record(row.id, error);
+    });
+    if (this.underway.get(row.id)?.row !== row) return;
+    this.underway.delete(row.id);
+    if (this.unwatch === undefined) return;
+    // Also after a success: a row stays while its pool is unavailable. `reconcile` forgets the rows that are finished.
+    const before = this.retries.get(row.id);
+    const count = before?.state === row.state ? before.count + 1 : 0;
+    const retry = { state: row.state, count, timer: undefined as NodeJS.Timeout | undefined };
+    const again = (): void => {
+      retry.timer = undefined;
+      this.reconcile();
+    };
+    retry.timer = clock.after(Math.min(RETRY_MS.first * 2 ** count, pauseMsMax), again);
+    this.retries.set(row.id, retry);
+    this.reconcile();
+  }
+}

@@ -1,0 +1,65 @@
+import { randomBytes } from 'node:crypto';
+import { Inject, Injectable } from '@nestjs/common';
+import { conflict } from '@incus/base/fault.js';
+import { handOverCopy } from '@incus/db/repositories/replication/failovers.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { Caller } from '../../../core/access/caller.js';
+import { clock } from '../../../core/clock.js';
+import { type MoveEnd, MoveEnds, moveEnd } from '../../../instances/migration/ends/move-ends.js';
+import { MoveChecks } from '../../../instances/migration/move/move-checks.js';
+import { MoveCleanup } from '../../../instances/migration/move/move-cleanup.js';
+import { type MoveOptions, MovePlanner, type PlannedMove } from '../../../instances/migration/move/move-planner.js';
+import { MoveRecords } from '../../../instances/migration/move/move-records.js';
+import { planOn } from '../core/own-plan.js';
+
+const endOf = ({ plan, move }: PlannedMove): MoveEnd => moveEnd('departure', plan.from, move.token);
+
+/**
+ * The rows and the journal record of a move through a copy, which are those of any other move. Call each method while holding the
+ * instance's lock.
+ */
+@Injectable()
+export class Handover {
+  constructor(
+    @Inject(MoveChecks) private readonly checks: MoveChecks,
+    @Inject(MovePlanner) private readonly planner: MovePlanner,
+    @Inject(MoveRecords) private readonly records: MoveRecords,
+    @Inject(MoveEnds) private readonly ends: MoveEnds,
+    @Inject(MoveCleanup) private readonly cleanup: MoveCleanup,
+  ) {}
+
+  /** For a stopped instance. */
+  async plan(id: number, target: NodeRecord, options: MoveOptions): Promise<PlannedMove> {
+    return this.planner.plan(await this.checks.current(id), target, { ...options, withVolumes: true });
+  }
+
+  /** From here until {@link conclude} the instance cannot start, although its lock is free. */
+  async open(planned: PlannedMove): Promise<void> {
+    await this.ends.begin(endOf(planned));
+    await this.records.begin(planned).catch(async (error: unknown) => {
+      await Promise.allSettled([this.ends.conclude(endOf(planned))]);
+      throw error;
+    });
+  }
+
+  /** @param mark The state that the target has received since {@link open}. */
+  async commit(caller: Caller | undefined, opened: PlannedMove, options: MoveOptions, mark: string): Promise<void> {
+    const { instance, target, move } = opened;
+    // Its configuration may have changed while the lock was free.
+    const planned = { ...(await this.plan(instance.id, target, options)), move };
+    const identity = ({ plan, instance: { config } }: PlannedMove): string =>
+      [plan.from.pool, plan.from.key, config['volatile.uuid.generation']].join();
+    if (identity(planned) !== identity(opened)) throw conflict('The instance was changed during its move');
+    const change = { toNodeId: target.id, at: clock.timestamp(), key: randomBytes(8).toString('hex') };
+    await this.records.commit(caller, planned, {}, (tx) =>
+      handOverCopy(tx, { ...change, plan: planOn(tx, instance.id, instance.nodeId) }, mark),
+    );
+  }
+
+  /** The rows decide: a commit that reported an error may still have been applied. @returns Whether the instance has moved. */
+  async conclude(planned: PlannedMove): Promise<boolean> {
+    if (await this.ends.conclude(endOf(planned))) return false;
+    await this.cleanup.afterDeparture(planned);
+    return true;
+  }
+}

@@ -1,0 +1,63 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, invalid, publicMessageOf } from '@incus/base/fault.js';
+import { type InstanceReplication, REPLICATION_MEMBERS } from '@incus/api/instances/replication.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../../core/access/caller.js';
+import { sees } from '../../core/access/rights.js';
+import { clock } from '../../core/clock.js';
+import { resourcesOf } from '../../instances/core/instance-resources.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import type { Operation } from '../../core/operations/operation.js';
+import { OperationsService } from '../../core/operations/operations.service.js';
+import { StoreOf } from '../../core/store.port.js';
+import { progressOn } from '../../storage/migration/transfer-progress.js';
+import { planOn } from './core/own-plan.js';
+import { describeAll, describeReplication } from './core/replication-status.js';
+import { CopyUpdates } from './sending/copy-updates.js';
+
+/** `/1.0/x-replication`, except the failover, which belongs to healing. */
+@Injectable()
+export class ReplicationService {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(CopyUpdates) private readonly updates: CopyUpdates,
+    @Inject(OperationsService) private readonly operations: OperationsService,
+  ) {}
+
+  list(caller: Caller): Promise<InstanceReplication[]> {
+    return this.store.read((view) =>
+      describeAll(view, clock.nowMs()).filter(
+        ({ project, name }) => (caller.allProjects || project === caller.project) && sees(caller, 'instance', project, name),
+      ),
+    );
+  }
+
+  get(caller: Caller, name: string): Promise<InstanceReplication> {
+    return this.store.read((view) => describeReplication(view, getInstance(view, caller.project, name), clock.nowMs()));
+  }
+
+  /** Updates all copies. One that fails does not keep the others from it. */
+  async sync(caller: Caller, name: string): Promise<Operation> {
+    const { instance, targets, unknown } = await this.store.read((view) =>
+      planOn(view, getInstance(view, caller.project, name).id, this.thisMember.id),
+    );
+    if (targets.length === 0)
+      throw invalid(unknown ?? `Instance ${quote(name)} has no copies. Set ${REPLICATION_MEMBERS} to a different member`);
+    return this.operations.begin(caller, {
+      description: 'Replicating instance',
+      project: instance.project,
+      resources: resourcesOf(instance),
+      run: async (operation, signal) => {
+        const failures: string[] = [];
+        for (const target of targets)
+          await this.updates
+            .update(instance.id, target, { signal, onProgress: progressOn(operation, instance.name) })
+            .catch((error: unknown) => void failures.push(`The copy on ${quote(target.name)} was not updated: ${publicMessageOf(error)}`));
+        if (failures.length > 0) throw new Fault('internal', failures.join('\n'));
+      },
+    });
+  }
+}

@@ -1,0 +1,129 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { messageOf } from '@incus/base/fault.js';
+import { planReplication, replicatedInstances } from '@incus/db/repositories/replication/replication-plans.js';
+import type { Commit, Store } from '@incus/db/store/store.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { clock } from '../../../core/clock.js';
+import { Log } from '../../../core/log.js';
+import { Loop } from '../../../core/loop.js';
+import { type Peers, PeersOf } from '../../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
+import { StoreOf } from '../../../core/store.port.js';
+import { disksOf, unlessStalled } from '../../../core/stalls.js';
+import { CopyUpdates } from './copy-updates.js';
+import { isPauseTooLong } from './guest-views.js';
+import { ReplicaRows, rowChanges } from './replica-rows.js';
+import { type Job, Timetable } from './timetable.js';
+
+/** Changes of the database are collected for so long. */
+const COLLECT_MS = 500;
+const RETRY_MS = 5_000;
+const PLAN_TABLES = /^(instances|profiles|storage_volumes|nodes|cluster_groups|projects)/;
+
+/** The commit of a copy changes no plan. */
+const changesPlans = ({ changes }: Commit): boolean =>
+  changes.some(({ table, before, after }) => (table === 'replicas' ? before?.['state'] !== after?.['state'] : PLAN_TABLES.test(table)));
+
+/** Keeps the copies of this member's instances up to date. Without replicated instances it has no timer. */
+@Injectable()
+export class ReplicationScheduler {
+  private readonly timetable = new Timetable();
+  private readonly stopped = new AbortController();
+  private readonly underway = new Set<Promise<void>>();
+  private readonly aligning = new Set<number>();
+  private readonly planning = new Loop(
+    () => this.plan(),
+    (err) => {
+      this.log.error({ err }, 'could not plan the replication of instances; retrying');
+      this.planSoon(RETRY_MS);
+    },
+  );
+  private jobTimer: NodeJS.Timeout | undefined;
+  private unwatch: (() => void) | undefined;
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @PeersOf private readonly peers: Peers,
+    @Inject(ReplicaRows) private readonly rows: ReplicaRows,
+    @Inject(CopyUpdates) private readonly updates: CopyUpdates,
+    @Log private readonly log: Log,
+  ) {}
+
+  start(): void {
+    const heard = (commit: Commit): void => void (this.thisMember.isClustered && changesPlans(commit) && this.planSoon());
+    this.unwatch = this.store.watch(heard, { onGap: () => this.planSoon() });
+    if (this.thisMember.isClustered) this.planSoon();
+  }
+
+  /** Resolves when no guest is frozen for an update any more. */
+  async stop(): Promise<void> {
+    this.stopped.abort();
+    this.unwatch?.();
+    clearTimeout(this.jobTimer);
+    await this.planning.stop();
+    await Promise.all(this.underway);
+  }
+
+  planSoon(afterMs = COLLECT_MS): void {
+    this.planning.after(afterMs);
+  }
+
+  private plan(): void {
+    const { id, isClustered } = this.thisMember;
+    const plans = isClustered
+      ? this.store.readNow((view) => replicatedInstances(view, id).map((one) => planReplication(view, one, isSharedPool)))
+      : [];
+    this.timetable.follow(plans, performance.now(), clock.nowMs());
+    // An update creates the rows that it needs. Only a copy that is no longer wanted needs more.
+    const retiring = plans.filter((plan) => rowChanges(plan, this.rows.moveTargets.get(plan.instance.id)).unwanted.length > 0);
+    const ids = retiring.map(({ instance }) => instance.id).filter((one) => !this.aligning.has(one));
+    if (ids.length > 0) this.track(this.retire(ids));
+    this.beginDue();
+  }
+
+  private async retire(ids: readonly number[]): Promise<void> {
+    for (const id of ids) this.aligning.add(id);
+    for (const id of ids) {
+      if (this.stopped.signal.aborted) return;
+      await this.rows.align(id).catch((error: unknown) => {
+        this.log.warn({ reason: messageOf(error), instance: id }, 'could not give up the copies of an instance; retrying');
+        this.planSoon(RETRY_MS);
+      });
+      this.aligning.delete(id);
+    }
+  }
+
+  private beginDue(): void {
+    clearTimeout(this.jobTimer);
+    if (this.stopped.signal.aborted) return;
+    for (const job of this.timetable.begin(performance.now())) this.track(this.run(job));
+    const { nextMs } = this.timetable;
+    if (nextMs !== Infinity) this.jobTimer = clock.after(Math.max(1, nextMs - performance.now()), () => this.beginDue());
+  }
+
+  private async run(job: Job): Promise<void> {
+    const begunMs = performance.now();
+    const disks = disksOf(this.store.readNow((view) => findInstanceById(view, job.instanceId))).filter(({ pool }) => pool);
+    const update = () => this.updates.update(job.instanceId, job.target, { signal: this.stopped.signal });
+    const outcome = await unlessStalled(disks, update).then(
+      () => 'done' as const,
+      (error: unknown) => {
+        // The error of a transfer is in its row. Others, such as a lost quorum, pass by themselves.
+        this.log.debug({ reason: messageOf(error), instance: job.instanceId, member: job.target.name }, 'update of a copy failed');
+        if (isPauseTooLong(error)) return 'slow';
+        return this.peers.isReachable(job.target) ? 'failed' : 'unreachable';
+      },
+    );
+    this.timetable.finish(job, outcome, begunMs, performance.now());
+    this.beginDue();
+  }
+
+  private track(work: Promise<void>): void {
+    const tracked = work
+      .catch((error: unknown) => this.log.error({ err: error }, 'could not schedule the replication of an instance'))
+      .finally(() => this.underway.delete(tracked));
+    this.underway.add(tracked);
+  }
+}

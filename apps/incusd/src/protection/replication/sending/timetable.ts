@@ -1,0 +1,120 @@
+import { replicationIntervalMs } from '@incus/api/instances/replication-config.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { completeCopies, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
+import { hasShare, SLOW_WORK } from '../../../core/operations/slow-work.js';
+
+/** First copies take long, so they get this part of the slots at most. */
+const FIRST_SLOTS = SLOW_WORK.replication.slots / 2;
+const RETRY_MS = { first: 2_000, max: 300_000 };
+/** After a pause that was too long for the guest, or would have been. */
+const SLOW_RETRY_MS = { first: 300_000, max: 3_600_000 };
+/** Allows for a late timer and a slower update. */
+const MARGIN_MS = 500;
+
+/** One copy that this member keeps up to date. */
+export interface Job {
+  readonly instanceId: number;
+  project: string;
+  target: NodeRecord;
+  intervalMs: number;
+  /** What the last update began with. A change of it is sent at once. */
+  content: string;
+  isFirst: boolean;
+  isRunning: boolean;
+  failures: number;
+  /** On the clock of the caller. */
+  dueMs: number;
+}
+
+const contentOf = ({ instance, volumes }: ReplicationPlan): string =>
+  JSON.stringify([
+    instance.config['volatile.uuid.generation'],
+    replicationIntervalMs(instance.expandedConfig),
+    volumes.map(({ id, pool, snapshots }) => [id, pool, snapshots.map((snapshot) => snapshot.id)]),
+  ]);
+
+/** Decides which copies are updated when. It does no I/O. */
+export class Timetable {
+  private jobs = new Map<string, Job>();
+  private readonly running = new Set<Job>();
+
+  /** @param plans Of all replicated instances of this member. @param wallMs The time of day at `nowMs`. */
+  follow(plans: readonly ReplicationPlan[], nowMs: number, wallMs: number): void {
+    const jobs = new Map<string, Job>();
+    for (const plan of plans) {
+      const { instance, replicas } = plan;
+      const isReady = (nodeId: number): boolean => !replicas.some((row) => row.nodeId === nodeId && row.state !== 'copy');
+      const [content, intervalMs, copies] = [contentOf(plan), replicationIntervalMs(instance.expandedConfig), completeCopies(plan)];
+      for (const target of plan.targets.filter(({ id }) => isReady(id) && isReady(instance.nodeId))) {
+        const [key, copy] = [`${instance.id}/${target.id}`, copies.find(({ nodeId }) => nodeId === target.id)];
+        const ageMs = copy === undefined ? Infinity : Math.max(0, wallMs - Date.parse(copy.takenAt));
+        const dueMs = nowMs + Math.max(0, intervalMs - headStartMs(intervalMs, copy?.durationMs ?? 0) - ageMs);
+        const { project } = instance;
+        const fresh = {
+          instanceId: instance.id,
+          project,
+          target,
+          intervalMs,
+          content,
+          isFirst: true,
+          isRunning: false,
+          failures: 0,
+          dueMs,
+        };
+        const job = this.jobs.get(key) ?? fresh;
+        if (job.content !== content) job.dueMs = nowMs;
+        jobs.set(key, Object.assign(job, { project, target, intervalMs, content, isFirst: copy === undefined }));
+      }
+    }
+    this.jobs = jobs;
+  }
+
+  /** The jobs to begin now, the most overdue first. They count as running until {@link finish}. */
+  begin(nowMs: number): Job[] {
+    const due = [...this.jobs.values()].filter(({ isRunning, dueMs }) => !isRunning && dueMs <= nowMs).sort((a, b) => a.dueMs - b.dueMs);
+    return due.filter((job) => {
+      if (!this.hasRoomFor(job)) return false;
+      this.running.add(Object.assign(job, { isRunning: true, dueMs: Infinity }));
+      return true;
+    });
+  }
+
+  /** The next update begins so early that it ends before the copy is older than the interval. */
+  finish(job: Job, outcome: 'done' | 'failed' | 'slow' | 'unreachable', begunMs: number, nowMs: number): void {
+    this.running.delete(job);
+    job.isRunning = false;
+    job.failures = outcome === 'failed' || outcome === 'slow' ? job.failures + 1 : 0;
+    job.isFirst &&= outcome !== 'done';
+    const retryMs =
+      outcome === 'slow'
+        ? job.intervalMs + Math.min(SLOW_RETRY_MS.first * 2 ** (job.failures - 1), SLOW_RETRY_MS.max)
+        : Math.min(RETRY_MS.first * 2 ** job.failures, RETRY_MS.max, job.intervalMs);
+    const nextMs = outcome === 'done' ? begunMs + job.intervalMs - headStartMs(job.intervalMs, nowMs - begunMs) : nowMs + retryMs;
+    // A change during the update has made it due again.
+    job.dueMs = Math.min(job.dueMs, nextMs);
+  }
+
+  /** When {@link begin} has something to do, unless a job finishes before. */
+  get nextMs(): number {
+    return [...this.jobs.values()].reduce(
+      (min, job) => (!job.isRunning && this.hasRoomFor(job) ? Math.min(min, job.dueMs) : min),
+      Infinity,
+    );
+  }
+
+  private hasRoomFor({ project, isFirst }: Job): boolean {
+    const fits = (jobs: readonly Job[], slots: number): boolean =>
+      hasShare(jobs.filter((job) => job.project === project).length, jobs.length, slots);
+    const running = [...this.running];
+    return (
+      fits(running, SLOW_WORK.replication.slots) &&
+      (!isFirst ||
+        fits(
+          running.filter((job) => job.isFirst),
+          FIRST_SLOTS,
+        ))
+    );
+  }
+}
+
+const headStartMs = (intervalMs: number, tookMs: number): number => Math.min(intervalMs / 2, 1.5 * tookMs + MARGIN_MS);

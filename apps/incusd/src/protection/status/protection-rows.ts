@@ -1,0 +1,71 @@
+/** Joins the outlooks with the objects of the database. */
+import type { FailoverProtection, Protection, RestoreProtection } from '@incus/api/cluster/protection.js';
+import { listInstances } from '@incus/db/repositories/instances/instances.repository.js';
+import { planReplication } from '@incus/db/repositories/replication/replication-plans.js';
+import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
+import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import type { ObjectOutlook, Outlook } from '../backups/restore-outlook.js';
+import { customVolumes } from '../backups/server/lost-content.js';
+import { noFailover } from '../healing/failover-plans.js';
+import { rootPool } from '../../instances/core/device-selectors.js';
+
+const ALONE = noFailover('none', 'The server is not in a cluster');
+/** The reason itself may name an instance of a different project. */
+const OF_USER = 'It goes with the instance that uses it';
+const EVERYWHERE: FailoverProtection = { status: 'automatic', member: '', loses_seconds: 0, reason: '', proven_at: null };
+
+const restoresOf = (outlook: ObjectOutlook | undefined): RestoreProtection[] =>
+  (outlook?.points ?? []).map(({ repository, restorableTo, backup, problem, leftOut, isOverdue, drill }) => ({
+    ...{ repository, restorable_to: restorableTo ?? null, backup: backup ?? '', problem: problem || (outlook?.omission ?? '') },
+    ...{ left_out: leftOut.map(({ pool, name }) => `${pool}/${name}`), overdue: isOverdue },
+    ...{ proven_at: (restorableTo && drill?.passedAt) ?? null, drill_error: drill?.error ?? '' },
+  }));
+
+/** @param failovers By the ID of the instance. @param backups Undefined: nothing is known about them. */
+export function protectionRows(
+  view: View,
+  isClustered: boolean,
+  failovers: ReadonlyMap<number, FailoverProtection>,
+  backups: Outlook | undefined,
+): Protection[] {
+  const place = ({ name, project, location }: Pick<Protection, 'name' | 'project' | 'location'>) => ({
+    name,
+    project,
+    location: isClustered ? location : '',
+  });
+  const orNone = (failover: FailoverProtection | undefined, reason: string): FailoverProtection =>
+    isClustered ? (failover ?? noFailover('none', reason)) : ALONE;
+  const ofVolumes = new Map<number, FailoverProtection>();
+  const instances = listInstances(view, undefined).map((instance): Protection => {
+    const failover = failovers.get(instance.id);
+    // A volume of two instances goes with the one that can fail over.
+    if (failover !== undefined)
+      for (const { id } of planReplication(view, instance, isSharedPool).volumes)
+        if (ofVolumes.get(id)?.status !== 'automatic') ofVolumes.set(id, { ...failover, reason: failover.reason && OF_USER });
+    return {
+      ...{ type: 'instance', ...place(instance), pool: rootPool(instance.expandedDevices) },
+      failover: orNone(failover, 'It is neither replicated nor on a shared pool'),
+      restores: restoresOf(backups?.instances.get(instance.id)),
+    };
+  });
+  const volumes = customVolumes(view).map(
+    (volume): Protection => ({
+      ...{ type: 'volume', ...place(volume), pool: volume.pool },
+      failover: orNone(
+        sharedDriverOf(view, volume.pool) === undefined ? ofVolumes.get(volume.id) : EVERYWHERE,
+        'No replicated instance uses it',
+      ),
+      restores: restoresOf(backups?.volumes.get(volume.id)),
+    }),
+  );
+  const buckets = listBuckets(view, {}).map(
+    (bucket): Protection => ({
+      ...{ type: 'bucket', ...place({ ...bucket, location: bucket.location ?? '' }), pool: bucket.pool },
+      failover: orNone(bucket.nodeId === null ? EVERYWHERE : undefined, 'Buckets in local pools are not replicated'),
+      restores: restoresOf(backups?.buckets.get(bucket.id)),
+    }),
+  );
+  return [...instances, ...volumes, ...buckets];
+}

@@ -1,0 +1,96 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault } from '@incus/base/fault.js';
+import type { Protection } from '@incus/api/cluster/protection.js';
+import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import { hasLeases } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { isUnlimited, may } from '../../core/access/authorizer.js';
+import type { Caller } from '../../core/access/caller.js';
+import { SERVER } from '../../core/access/entitlements.js';
+import { sees, seesInherited } from '../../core/access/rights.js';
+import { type Outlook, RestoreOutlook } from '../backups/restore-outlook.js';
+import { within } from '../../core/deadline.js';
+import { type Lifecycle, LifecycleOf } from '../../core/lifecycle.js';
+import { Log } from '../../core/log.js';
+import { Loop } from '../../core/loop.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { StoreOf } from '../../core/store.port.js';
+import { FailoverOutlook } from './failover-outlook.js';
+import { protectionRows } from './protection-rows.js';
+
+/** For health and metrics, a repository is listed again after so long: each listing costs requests, which may cost money. */
+const KEPT_MS = { fine: 900_000, troubled: 60_000 };
+/** They do not wait longer for a listing. The next look has its result. */
+const WAIT_MS = 2_000;
+const FEATURES = { volume: 'storage.volumes', bucket: 'storage.buckets' } as const;
+
+/** What health and metrics judge. */
+export interface RecentProtection {
+  readonly objects: readonly Protection[];
+  readonly repositories: Outlook['repositories'];
+}
+
+/** `GET /1.0/x-protection`. */
+@Injectable()
+export class ProtectionService {
+  private kept: { readonly outlook: Outlook; readonly atMs: number; readonly untilMs: number } | undefined;
+  private running: Promise<void> | undefined;
+  /** Requests that come during a listing share the next one. */
+  private readonly listings = new Loop(
+    () => this.listRepositories(),
+    (err) => {
+      this.kept = undefined;
+      if (!this.lifecycle.stopping.aborted) this.log.error({ err }, 'could not compare the backup repositories with the database');
+    },
+  );
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(FailoverOutlook) private readonly failovers: FailoverOutlook,
+    @Inject(RestoreOutlook) private readonly restores: RestoreOutlook,
+    @LifecycleOf private readonly lifecycle: Lifecycle,
+    @Log private readonly log: Log,
+  ) {}
+
+  async list(caller: Caller): Promise<Protection[]> {
+    await this.store.read((view) => caller.allProjects || getProject(view, caller.project));
+    // Tenants must not be able to run up the bill of a repository.
+    if (isUnlimited(caller) || performance.now() - (this.kept?.atMs ?? -Infinity) > KEPT_MS.troubled) await this.listings.now();
+    const { outlook } = this.kept ?? {};
+    if (outlook === undefined)
+      throw new Fault('internal', 'The backup repositories could not be compared with the database. See the log of the daemon');
+    const failovers = await this.failovers.all(may(caller, 'can_edit', SERVER));
+    return this.store.readNow((view) => {
+      const filters = { volume: seesInherited(view, caller, FEATURES.volume), bucket: seesInherited(view, caller, FEATURES.bucket) };
+      return protectionRows(view, this.thisMember.isClustered, failovers, outlook).filter(({ type, project, name }) =>
+        type === 'instance'
+          ? (caller.allProjects || project === caller.project) && sees(caller, type, project, name)
+          : (caller.allProjects || project === effectiveProject(view, caller.project, FEATURES[type])) && filters[type](project, name),
+      );
+    });
+  }
+
+  /** Needs no quorum. Without healing and repositories it does next to nothing. @param seesHosts See {@link FailoverOutlook.all}. */
+  async recent(seesHosts = true): Promise<RecentProtection> {
+    const [hasHealing, repositories] = this.store.readNow((view) => [hasLeases(view), listBackupRepositories(view)] as const);
+    if (!hasHealing && repositories.length === 0) return { objects: [], repositories: [] };
+    if (repositories.length > 0 && (this.kept?.untilMs ?? 0) <= performance.now())
+      await within(WAIT_MS, (this.running ??= this.listings.now().finally(() => (this.running = undefined))));
+    const outlook = repositories.length === 0 ? undefined : this.kept?.outlook;
+    const failovers = hasHealing ? await this.failovers.all(seesHosts) : new Map();
+    return {
+      objects: this.store.readNow((view) => protectionRows(view, this.thisMember.isClustered, failovers, outlook)),
+      repositories: (outlook?.repositories ?? []).filter(({ name }) => repositories.some((one) => one.name === name)),
+    };
+  }
+
+  private async listRepositories(): Promise<void> {
+    const outlook = await this.restores.all(this.lifecycle.stopping);
+    const points = [outlook.instances, outlook.volumes, outlook.buckets].flatMap((all) => [...all.values()].flatMap((one) => one.points));
+    const isTroubled = outlook.repositories.length === 0 || [...outlook.repositories, ...points].some(({ problem }) => problem !== '');
+    const atMs = performance.now();
+    this.kept = { outlook, atMs, untilMs: atMs + (isTroubled ? KEPT_MS.troubled : KEPT_MS.fine) };
+  }
+}

@@ -1,0 +1,76 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { publicMessageOf } from '@incus/base/fault.js';
+import { isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isFalse, quote } from '@incus/api/values/go-text.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findReplica } from '@incus/db/repositories/replication/replicas.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { planReplication } from '@incus/db/repositories/replication/replication-plans.js';
+import { unlessLate } from '@incus/drivers/host/lanes/unless-late.js';
+import { isPresent } from '@incus/drivers/host/lanes/files.js';
+import { DriverFactsService } from '../../instances/drivers/driver-facts.service.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { VolumeTrees } from '../replication/core/volume-trees.js';
+import { PoolMounts } from '../../storage/pools/pool-mounts.js';
+import { StoreOf } from '../../core/store.port.js';
+
+/** The path on the host that a device cannot do without. */
+function hostPathOf(device: ConfigMap): string | undefined {
+  const { type = '', source = '', path = '', parent = '' } = device;
+  if (isFalse(device['required']) || isFalse(device['attached']) || device['optional'] === 'true') return undefined;
+  if (type === 'disk')
+    return source.startsWith('/') && !device['pool'] && !isCephfsDisk(device) && !isTmpfsDisk(device) ? source : undefined;
+  if (type === 'unix-char' || type === 'unix-block') return device['major'] ? undefined : source || path;
+  if (type === 'pci') return `/sys/bus/pci/devices/${device['address']}`;
+  return type === 'nic' && parent !== '' && !device['network'] && !device['vlan'] ? `/sys/class/net/${parent}` : undefined;
+}
+
+export const needsHostPaths = ({ expandedDevices }: InstanceRecord): boolean =>
+  Object.values(expandedDevices).some((device) => hostPathOf(device) !== undefined);
+
+/** What the database does not know: whether this member really has what it needs to start the instances of other members. */
+@Injectable()
+export class StartObstacles {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(DriverFactsService) private readonly drivers: DriverFactsService,
+  ) {}
+
+  /** @returns By ID, for the instances that would not start. */
+  async of(ids: readonly number[]): Promise<Record<string, string>> {
+    const found: Record<string, string> = {};
+    for (const instance of this.store.readNow((view) => ids.flatMap((id) => findInstanceById(view, id) ?? []))) {
+      const obstacle = await this.obstacleOf(instance).catch(publicMessageOf);
+      if (obstacle !== undefined) found[instance.id] = obstacle;
+    }
+    return found;
+  }
+
+  private async obstacleOf(instance: InstanceRecord): Promise<string | undefined> {
+    for (const [name, device] of Object.entries(instance.expandedDevices)) {
+      if (device['type'] === 'disk' && device['pool']) this.mounts.usable(device['pool']);
+      const path = hostPathOf(device);
+      if (path !== undefined && !(await unlessLate(path, isPresent)))
+        return `It lacks ${quote(path)}, which the device ${quote(name)} needs`;
+    }
+    return (await this.drivers.obstacle(instance.type)) ?? this.missingTree(instance);
+  }
+
+  private async missingTree(instance: InstanceRecord): Promise<string | undefined> {
+    const rowNow = () => this.store.readNow((view) => findReplica(view, instance.id, this.thisMember.id));
+    const [row, { volumes }] = [rowNow(), this.store.readNow((view) => planReplication(view, instance, isSharedPool))];
+    if (row === undefined) return undefined;
+    for (const volume of volumes) {
+      const pool = this.mounts.usable(volume.pool);
+      const tree = await unlessLate(pool.spec.path, () => new VolumeTrees(pool, row.key, volume).find(row.mark));
+      // An update may have replaced the copy meanwhile.
+      if (tree === undefined && rowNow()?.mark === row.mark)
+        return `Its copy of volume ${quote(volume.name)} is missing in pool ${quote(volume.pool)}`;
+    }
+    return undefined;
+  }
+}

@@ -1,0 +1,241 @@
+import { setImmediate as yielded } from 'node:timers/promises';
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, invalid, publicMessageOf } from '@incus/base/fault.js';
+import {
+  APPLY_KEYS,
+  type ApplyChange,
+  type ApplyDifference,
+  type ApplyMessage,
+  type ApplyName,
+  type ApplyObject,
+  type ApplyPlan,
+  type ApplyPost,
+} from '@incus/api/server/apply.js';
+import { hideUrlSecrets } from '@incus/base/url-secrets.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { findAppliedSet, type Written } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import type { Caller } from '../../core/access/caller.js';
+import { secrecyOf } from '../../server/key-secrecy.js';
+import { clientOf, WorkScheduler } from '../../core/operations/work-scheduler.js';
+import { StoreOf } from '../../core/store.port.js';
+import { settingsOf } from '../../projects/sets/differences.js';
+import { givenObjects } from './core/given-objects.js';
+import type { Found, Outcome } from './core/kind.js';
+import { collectionUrl, markOf, markPrefix, nameOf, objectUrl } from '../../projects/sets/object-names.js';
+import { type Order, orderOf } from '../../projects/sets/ordering.js';
+import { type RunFacts, Scene } from './core/scene.js';
+import { marksOn, markStep, setOf } from '../../projects/sets/set-marks.js';
+import { isStack, objectsOfSets } from '../../projects/sets/set-objects.js';
+import { presumedWritten, withForeign, writtenByEither } from '../../projects/sets/written-keys.js';
+import { type Kinds, KindsOf } from './kinds/kinds.js';
+import { ImageVolumes } from './kinds/image-volumes.js';
+import { requireSameLayout } from '../../projects/sets/stack-layout.js';
+import { PlannedTraffic } from './planned-traffic.js';
+import { refuseEmptyTwin, type StackVolume, volumesOfStack } from '../../projects/sets/moved-volumes.js';
+import { createProtected, noteAdditions } from './core/manual-settings.js';
+
+/** Other requests are answered after this much planning. */
+const SLICE_MS = 10;
+
+const METHODS = { edit: 'PUT', start: 'PUT', stop: 'PUT', wait: 'GET', complete: 'GET' } as const;
+
+type Task = readonly [object: ApplyName, plan: () => Promise<ApplyChange | undefined>];
+
+interface Owner {
+  readonly prefix: string;
+  /** Undefined: the set owns all keys of its objects. */
+  readonly written: Readonly<Record<string, Written>> | undefined;
+  /** It also removes what others have added, except the keys that protect data. */
+  readonly ownsAdditions: boolean;
+  /** Empty unless the set is a stack. */
+  readonly volumes: readonly StackVolume[];
+  /** The links of the objects in the files. */
+  readonly described: ReadonlySet<string>;
+}
+
+const deletesInstance = ({ kind, action }: ApplyChange): boolean => kind === 'instance' && action === 'delete';
+
+/** Works out what makes objects as they are described. It changes nothing (decision 51). */
+@Injectable()
+export class ApplyPlanner {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @KindsOf private readonly kinds: Kinds,
+    @Inject(WorkScheduler) private readonly scheduler: WorkScheduler,
+    @Inject(ImageVolumes) private readonly imageVolumes: ImageVolumes,
+    @Inject(PlannedTraffic) private readonly traffic: PlannedTraffic,
+  ) {}
+
+  /** @throws Fault `invalid` for a malformed request. What is wrong with single objects is in the plan */
+  async plan(caller: Caller, post: ApplyPost, facts: RunFacts = {}): Promise<{ plan: ApplyPlan; objects: readonly ApplyObject[] }> {
+    const given = givenObjects(post, caller.project);
+    await this.store.read((view) => isStack(post.set) && requireSameLayout(view, markPrefix(caller.project, post.set), given));
+    const order = orderOf(isStack(post.set) ? await this.imageVolumes.add(caller, post.set, given, facts.pulled) : given);
+    return { plan: await this.bestPlan(caller, post, order, facts), objects: order.objects };
+  }
+
+  private bestPlan(caller: Caller, post: ApplyPost, order: Order, facts: RunFacts): Promise<ApplyPlan> {
+    return this.scheduler.run('plan', { owner: clientOf(caller), signal: caller.signal }, async () => {
+      if (!post.prepares) return await this.planOnce(caller, post, order, facts, 'first');
+      const careful = await this.planOnce(caller, post, order, facts, 'last');
+      if (careful.errors.length === 0 || !careful.changes.some(deletesInstance)) return careful;
+      // The successors of instances may need their addresses and their share of the limits.
+      const plan = await this.planOnce(caller, post, order, facts, 'first');
+      if (!plan.changes.some(({ kind, action }) => kind === 'instance' && action === 'create')) return plan;
+      const message = `It is deleted before the other changes, and is lost if they fail. Otherwise: ${careful.errors[0]?.message}`;
+      return { ...plan, notes: [...plan.notes, ...plan.changes.filter(deletesInstance).map((one) => ({ ...nameOf(one), message }))] };
+    });
+  }
+
+  /** @param deleting When instances are deleted. Other objects are always deleted last. */
+  private async planOnce(
+    caller: Caller,
+    post: ApplyPost,
+    { objects, circles, attachers }: Order,
+    facts: RunFacts,
+    deleting: 'first' | 'last',
+  ): Promise<ApplyPlan> {
+    const scene = new Scene(this.store, caller, attachers, { ...facts, isStack: isStack(post.set) });
+    const prefix = markPrefix(caller.project, post.set);
+    try {
+      const ownsAdditions = post.merge_is_default === true && globalConfigNow(this.store).bool('apply.exact');
+      const written = post.merge ? (scene.read((view) => findAppliedSet(view, caller.project, post.set))?.written ?? {}) : undefined;
+      const projects = new Set(['', caller.project, ...objects.map(({ project }) => project)]);
+      const leftOver = (post.prune ? this.leftOver(scene, prefix, objects) : []).filter((one) => !this.leaveToOthers(scene, one, prefix));
+      for (const one of leftOver) scene.pruned.set(markOf(prefix, one), one);
+      const removals = leftOver.map((one): Task => [one, () => this.removal(scene, one, projects)]);
+      const volumes = isStack(post.set) ? scene.read((view) => volumesOfStack(view, caller.project, post.set)) : [];
+      const described = new Set(objects.map((one) => objectUrl(one)));
+      const owner = { prefix, written, ownsAdditions, described, volumes };
+      const others = objects.map((one): Task => [one, () => this.change(scene, one, owner, circles.get(one))]);
+      const isFirst = ([{ kind }]: Task): boolean => kind === 'instance' && deleting === 'first';
+      const tasks = [...removals.filter(isFirst), ...others, ...removals.filter((one) => !isFirst(one))];
+      const { changes, errors } = await carryOut(tasks, caller.signal);
+      if (facts.isShown && errors.length === 0) await this.traffic.note(scene, objects);
+      const plan = { changes, unchanged: tasks.length - changes.length - errors.length, errors, notes: scene.notes };
+      if (errors.length > 0) return { ...plan, changes: changes.map((change) => ({ ...change, steps: [], undo: [] })) };
+      // A stopped instance leaves its ports and devices to its successor.
+      const stops = changes.filter(deletesInstance).flatMap(({ steps }) => steps.filter(({ type }) => type === 'stop'));
+      const prepare = [...scene.marking, ...scene.releasing, ...(deleting === 'last' ? stops : [])];
+      return prepare.length === 0 ? plan : { ...plan, prepare };
+    } finally {
+      await scene.close();
+    }
+  }
+
+  private async change(
+    scene: Scene,
+    wanted: ApplyObject,
+    { prefix, written, ownsAdditions, volumes, described }: Owner,
+    circle: string | undefined,
+  ): Promise<ApplyChange | undefined> {
+    if (circle !== undefined) throw invalid(circle);
+    const [kind, url, mark] = [this.kinds[wanted.kind], objectUrl(wanted), markOf(prefix, wanted)];
+    // A comparison would tell a viewer whether a guess is right.
+    const hasSecrets = kind.hasSecrets === true || Object.keys(wanted.config).some((key) => secrecyOf(key) === 'secret');
+    scene.demand(wanted, hasSecrets ? 'PUT' : 'GET', url);
+    const found = kind.find(scene, wanted);
+    if (found === undefined) {
+      scene.demand(wanted, 'POST', collectionUrl(wanted));
+      const others = volumes.filter((one) => !described.has(objectUrl(one)));
+      if (wanted.kind === 'volume') refuseEmptyTwin(wanted, others);
+      const config = { ...settingsOf(wanted.config), [APPLY_KEYS.set]: mark };
+      return allowed(
+        scene,
+        'create',
+        wanted,
+        await createProtected(scene, kind, { ...wanted, config }, scene.facts.isStack ? written : undefined),
+      );
+    }
+    const isOwn = found.config[APPLY_KEYS.set] === mark;
+    const hasMoved = volumes.some((one) => objectUrl(one) === url && one.hasMoved);
+    if (hasMoved && scene.may('PUT', wanted)) scene.marking.push(markStep(found.url ?? url, [mark]));
+    if (wanted.exclusive && !isOwn && !hasMoved)
+      throw invalid('It exists already, and this set did not create it. Rename one of them, or use a different project');
+    claim(scene, wanted, found, mark);
+    const recorded = scene.facts.isPartial ? presumedWritten(found, false) : written && (written[url] ?? presumedWritten(found, isOwn));
+    const own = recorded && ownsAdditions ? writtenByEither(recorded, presumedWritten(found, true)) : recorded;
+    const merged = own === undefined ? wanted : withForeign(wanted, found, own);
+    noteAdditions(scene, found, wanted, merged);
+    const outcome = await found.update(merged, wanted);
+    return outcome && allowed(scene, 'update', wanted, outcome);
+  }
+
+  /** What has the mark of the set and is no longer described, users first. The caller learns nothing of objects that it may not see. */
+  private leftOver(scene: Scene, prefix: string, objects: readonly ApplyObject[]): ApplyName[] {
+    // Whatever its member: a volume of a described name is never pruned.
+    const described = new Set(objects.map((one) => objectUrl(one)));
+    return scene
+      .read((view) => objectsOfSets(view, prefix))
+      .filter((object) => ![object, object.stored].some((one) => described.has(objectUrl(one))) && scene.may('GET', object))
+      .filter(({ kind }) => kind !== 'volume' || scene.facts.keepsVolumes !== true)
+      .map(nameOf);
+  }
+
+  /** Takes the mark of the set off an object that other sets describe. @returns False if there are none, so that it is pruned */
+  private leaveToOthers(scene: Scene, object: ApplyName, prefix: string): boolean {
+    const [found, mark] = [this.kinds[object.kind].find(scene, object), markOf(prefix, object)];
+    const others = marksOn(found?.config ?? {}, mark).filter((one) => one !== mark);
+    if (others.length === 0) return false;
+    scene.note(object, `It stays, because set ${others.map((one) => quote(setOf(one))).join(', ')} describes it too`);
+    if (scene.may('PUT', object)) scene.marking.push(markStep(found?.url ?? objectUrl(object), others));
+    return true;
+  }
+
+  /** @param projects Those that the request names. A tenant elsewhere can mark its own objects, and must not block the set by that. */
+  private async removal(scene: Scene, object: ApplyName, projects: ReadonlySet<string>): Promise<ApplyChange | undefined> {
+    try {
+      scene.demand(object, 'DELETE', objectUrl(object));
+      const outcome = await this.kinds[object.kind].find(scene, object)?.remove();
+      return outcome && allowed(scene, 'delete', object, outcome);
+    } catch (error) {
+      if (projects.has(object.project) || !(error instanceof Fault)) throw error;
+      scene.note(object, `It is marked as part of the set, but stays: ${publicMessageOf(error)}`);
+      return undefined;
+    }
+  }
+}
+
+/** Records that this set describes an object of a different set, which then does not prune it. */
+function claim(scene: Scene, object: ApplyName, found: Found, mark: string): void {
+  const marks = marksOn(found.config, mark);
+  const [owner] = marks;
+  if (owner === undefined || marks.includes(mark)) return;
+  if (scene.may('PUT', object)) scene.marking.push(markStep(found.url ?? objectUrl(object), [...marks, mark]));
+  else scene.note(object, `Pruning set ${quote(setOf(owner))} can delete it: you may not record on it that this set needs it too`);
+}
+
+async function carryOut(tasks: readonly Task[], signal: AbortSignal): Promise<{ changes: ApplyChange[]; errors: ApplyMessage[] }> {
+  const [changes, errors]: [ApplyChange[], ApplyMessage[]] = [[], []];
+  let sinceMs = performance.now();
+  for (const [object, plan] of tasks) {
+    signal.throwIfAborted();
+    try {
+      const change = await plan();
+      if (change !== undefined) changes.push(change);
+    } catch (error) {
+      if (!(error instanceof Fault)) throw error;
+      errors.push({ ...nameOf(object), message: publicMessageOf(error) });
+    }
+    if (performance.now() - sinceMs < SLICE_MS) continue;
+    await yielded();
+    sinceMs = performance.now();
+  }
+  return { changes, errors };
+}
+
+/** @throws Fault `forbidden` if the caller may not take one of the steps */
+function allowed(scene: Scene, action: ApplyChange['action'], object: ApplyName, outcome: Outcome): ApplyChange {
+  for (const step of outcome.steps) scene.demand(object, step.type === 'send' ? step.method : METHODS[step.type], step.url);
+  const differences = (outcome.differences ?? []).map(shown);
+  return { ...nameOf(object), action, needs_restart: [], restarts: false, deletes_data: false, undo: [], ...outcome, differences };
+}
+
+/** Plans end up in the logs of CI systems. */
+function shown({ field, from, to }: ApplyDifference): ApplyDifference {
+  const isSecret = field.startsWith('config.') && secrecyOf(field.slice('config.'.length)) === 'secret';
+  const text = (value: string): string => (isSecret && value !== '' ? '(hidden)' : hideUrlSecrets(value));
+  return { field, from: text(from), to: text(to) };
+}

@@ -1,0 +1,37 @@
+import { Controller, Inject, Post } from '@nestjs/common';
+import type { ApplyPost, ApplyRunPost } from '@incus/api/server/apply.js';
+import { ApplyPostSchema, ApplyRunPostSchema } from '@incus/api/server/apply.schema.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../../core/access/caller.js';
+import { accepted, type Reply, sync } from '../../core/http/reply.js';
+import { CallerOf, Json } from '../../core/http/request.js';
+import { StoreOf } from '../../core/store.port.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { ApplyPlanner } from './apply-planner.js';
+import { isStack } from '../../projects/sets/set-objects.js';
+import { Applier } from './applier.js';
+import { updateScope } from './updates/update-scope.js';
+
+@Controller('1.0')
+export class ApplyController {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(ApplyPlanner) private readonly planner: ApplyPlanner,
+    @Inject(Applier) private readonly applier: Applier,
+    @PeersOf private readonly peers: Peers,
+  ) {}
+
+  @Post('x-plans/apply')
+  async plan(@CallerOf caller: Caller, @Json(ApplyPostSchema) post: ApplyPost): Promise<Reply> {
+    const { plan } = await this.planner.plan(caller, post, { isShown: true });
+    // A client that does not merge sends the requests itself, and gets no rollback.
+    const scope = post.merge && isStack(post.set) ? this.store.readNow((view) => updateScope(view, caller, post.set, plan)) : undefined;
+    return sync({ ...plan, notes: [...plan.notes, ...(scope?.notes ?? [])] });
+  }
+
+  @Post('x-apply')
+  async apply(@CallerOf caller: Caller, @Json(ApplyRunPostSchema) post: ApplyRunPost): Promise<Reply> {
+    if (post.source) this.peers.gate.require('stackSources', 'store the files of a stack');
+    return accepted(await this.applier.begin(caller, post));
+  }
+}

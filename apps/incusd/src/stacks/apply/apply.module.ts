@@ -1,0 +1,49 @@
+import { Module } from '@nestjs/common';
+import { ImagesModule } from '../../instances/images/images.module.js';
+import { InstancesModule } from '../../instances/instances.module.js';
+import { NetworksModule } from '../../networks/networks.module.js';
+import { ProjectsModule } from '../../projects/projects.module.js';
+import { StorageModule } from '../../storage/storage.module.js';
+import { ApplyPlanner } from './apply-planner.js';
+import { ApplyController } from './apply.controller.js';
+import { InstanceImages } from './kinds/instance-images.js';
+import { PlannedPorts } from './kinds/instance-ports.js';
+import { InstanceStates } from './kinds/instance-states.js';
+import { kindProviders } from './kinds/kinds.js';
+import { NewInstances } from './kinds/new-instances.js';
+import { Applier } from './applier.js';
+import { StackOperations } from '../../projects/sets/stack-operations.js';
+import { ImageVolumes } from './kinds/image-volumes.js';
+import { StackUpdates } from './updates/stack-updates.js';
+import { StackRollback } from './updates/stack-rollback.js';
+import { PlannedTrafficController } from './planned-traffic.controller.js';
+import { PlannedTraffic } from './planned-traffic.js';
+import { RunPlanner } from './run-planner.js';
+import { SetRecords } from './set-records.js';
+import { SetWorkflows } from './run/set-workflows.js';
+import { ApplyWorkflow } from './apply-workflow.js';
+
+@Module({
+  imports: [ImagesModule, InstancesModule, NetworksModule, ProjectsModule, StorageModule],
+  controllers: [ApplyController, PlannedTrafficController],
+  providers: [
+    ApplyPlanner,
+    InstanceImages,
+    InstanceStates,
+    NewInstances,
+    PlannedPorts,
+    PlannedTraffic,
+    ...kindProviders,
+    ImageVolumes,
+    Applier,
+    ApplyWorkflow,
+    RunPlanner,
+    SetRecords,
+    SetWorkflows,
+    StackOperations,
+    StackRollback,
+    StackUpdates,
+  ],
+  exports: [ApplyWorkflow, SetWorkflows, StackOperations, StackRollback, StackUpdates],
+})
+export class ApplyModule {}

@@ -1,0 +1,49 @@
+/** What a plan says and does about the keys and devices that were set by hand. */
+import { Fault, publicMessageOf } from '@incus/base/fault.js';
+import type { ApplyObject } from '@incus/api/server/apply.js';
+import type { Written } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import type { Found, Kind, Outcome } from './kind.js';
+import type { Scene } from './scene.js';
+import { addedFields } from '../../../projects/sets/written-keys.js';
+import { serviceNameOf } from '../../../projects/sets/stack-layout.js';
+
+/** @param merged With what others have added. */
+export function noteAdditions(scene: Scene, found: Found, described: ApplyObject, merged: ApplyObject): void {
+  if (scene.facts.isShown !== true) return;
+  const added = addedFields(found.contentFor?.(described) ?? described, found.contentFor?.(merged) ?? merged);
+  if (added.length > 0) scene.note(described, `Not in the files, and kept: ${added.join(', ')}`);
+}
+
+/** A member or a repository may be gone by now, so these keys are left out in turn. */
+const FALLBACKS = [[], ['replication.'], ['backups.'], ['replication.', 'backups.'], ['']];
+
+/** Creates a service with the protection keys that it had before its stack went down. Its instance may have a new name. */
+export async function createProtected(
+  scene: Scene,
+  kind: Kind,
+  wanted: ApplyObject,
+  records: Readonly<Record<string, Written>> = {},
+): Promise<Outcome> {
+  const former = Object.values(records).find(
+    ({ protection }) => wanted.kind === 'instance' && protection?.service === serviceNameOf(wanted),
+  );
+  const settings = Object.entries(former?.protection?.config ?? {}).filter(([key]) => !(key in wanted.config));
+  if (settings.length === 0) return kind.create(scene, wanted);
+  const listed = (some: typeof settings): string => some.map(([key, value]) => `${key}=${value}`).join(', ');
+  const errors: Fault[] = [];
+  for (const prefixes of FALLBACKS) {
+    const lost = settings.filter(([key]) => prefixes.some((prefix) => key.startsWith(prefix)));
+    const kept = settings.filter((one) => !lost.includes(one));
+    try {
+      const outcome = await kind.create(scene, { ...wanted, config: { ...Object.fromEntries(kept), ...wanted.config } });
+      if (kept.length > 0) scene.note(wanted, `It gets back what it had before the stack went down: ${listed(kept)}`);
+      if (lost.length > 0) scene.note(wanted, `It does not get back ${listed(lost)}: ${publicMessageOf(errors[0])}`);
+      return outcome;
+    } catch (error) {
+      // Once the rehearsal has the instance, its keys were not the cause.
+      if (!(error instanceof Fault) || kind.find(scene, wanted) !== undefined) throw error;
+      errors.push(error);
+    }
+  }
+  throw errors.at(-1) as Fault;
+}

@@ -1,0 +1,19 @@
+import { recordedSource } from '@incus/api/images/image-updates.js';
+import { APPLY_KEYS, type ApplyDifference, type ApplyObject } from '@incus/api/server/apply.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { objectUrl } from '../../../projects/sets/object-names.js';
+import type { Scene } from '../core/scene.js';
+
+/** @returns Undefined if the instance keeps its files. That includes one that was not created by applying. */
+export function imageChange(scene: Scene, { config }: InstanceRecord, wanted: ApplyObject): ApplyDifference | undefined {
+  const [applied, { image, source }] = [config[APPLY_KEYS.image], wanted];
+  if (applied === undefined || image === '') return undefined;
+  if (image !== applied) return { field: 'image', from: applied, to: image };
+  if (!scene.facts.isStack) return undefined;
+  // The service was rebuilt by hand, from a different image.
+  const actual = recordedSource(config);
+  if (actual !== undefined && source?.server && actual.alias !== source.alias) return { field: 'image', from: actual.alias, to: image };
+  const [has, newest] = [config['volatile.base_image'] ?? '', scene.facts.pulled?.get(objectUrl(wanted))?.fingerprint];
+  const isOutdated = wanted.pull === 'always' && newest !== undefined && newest !== has;
+  return isOutdated ? { field: 'image', from: `${image} (${has.slice(0, 12)})`, to: `${image} (${newest.slice(0, 12)})` } : undefined;
+}

@@ -1,0 +1,79 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { APPLY_KEYS, type ApplyName, type ApplyObject } from '@incus/api/server/apply.js';
+import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
+import {
+  findInstance,
+  type InstanceRecord,
+  listInstances,
+  listInstancesOfMember,
+} from '@incus/db/repositories/instances/instances.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { HostPorts } from '../../../instances/ports/host-ports.service.js';
+import { PortConflicts } from '../../../instances/ports/port-conflicts.js';
+import { publishedPorts, spanOf, wantsFreePort, withFreePorts } from '../../../instances/devices/proxy/published-ports.js';
+import type { Scene } from '../core/scene.js';
+import { setOf } from '../../../projects/sets/set-marks.js';
+import { objectUrl } from '../../../projects/sets/object-names.js';
+import { InstanceStates } from './instance-states.js';
+import { NewInstances } from './new-instances.js';
+import { stopStep } from './instance-steps.js';
+
+const markOf = ({ config }: InstanceRecord): string => config[APPLY_KEYS.set] ?? '';
+
+/** Plans the published ports of instances. */
+@Injectable()
+export class PlannedPorts {
+  private readonly conflicts = new WeakMap<Scene, PortConflicts<InstanceRecord>>();
+
+  constructor(
+    @Inject(HostPorts) private readonly hosts: HostPorts,
+    @Inject(InstanceStates) private readonly states: InstanceStates,
+    @Inject(NewInstances) private readonly creation: NewInstances,
+  ) {}
+
+  /** Chooses a port for each proxy that listens on port 0. No instance of any member has it, so the instance can move. @throws Fault */
+  async chosen(scene: Scene, wanted: ApplyObject): Promise<ApplyObject> {
+    const { project, name, devices } = wanted;
+    if (!publishedPorts(devices).some(wantsFreePort)) return wanted;
+    const member = await this.creation.memberOf(scene, wanted);
+    const bound = await this.conflictsOf(scene, wanted).hostPorts(scene.read((view) => getNode(view, member)).id);
+    const published = scene.read((view) => listInstances(view, undefined)).flatMap((one) => publishedPorts(one.expandedDevices));
+    const stored = scene.read((view) => findInstance(view, project, name))?.devices ?? {};
+    return { ...wanted, devices: withFreePorts(devices, stored, [...published, ...bound.map(spanOf)], `${project}/${name}`) };
+  }
+
+  /** Call for each instance of the plan, changed or not, after its rehearsal. @throws Fault `conflict` */
+  async require(scene: Scene, object: ApplyName, willRun: boolean): Promise<void> {
+    const instance = scene.read((view) => findInstance(view, object.project, object.name));
+    const notes = instance === undefined ? [] : await this.conflictsOf(scene, object).require(instance, willRun);
+    for (const note of notes) scene.note(object, note);
+  }
+
+  /** Frees the ports that earlier instances of the plan take from this one. Call after {@link require}. */
+  release(scene: Scene, object: ApplyName, stored: InstanceRecord, willRun: boolean): void {
+    const awaited = this.conflictsOf(scene, object).awaitedFrom(stored);
+    if (awaited.length === 0) return;
+    const devices = Object.fromEntries(Object.entries(stored.devices).filter(([name]) => !awaited.includes(name)));
+    if (!willRun) scene.releasing.push(stopStep(object, stored));
+    // The port of a profile is free by then, because profiles change before instances.
+    else if (awaited.some((name) => Object.hasOwn(stored.devices, name)))
+      scene.releasing.push({ type: 'edit', url: objectUrl(object), config: {}, fields: { devices } });
+  }
+
+  private conflictsOf(scene: Scene, object: ApplyName): PortConflicts<InstanceRecord> {
+    const now = <T>(work: (view: View) => T): T => scene.readReal(work) ?? scene.read(work);
+    const conflicts =
+      this.conflicts.get(scene) ??
+      new PortConflicts<InstanceRecord>({
+        instancesOf: (nodeId) => now((view) => listInstancesOfMember(view, nodeId)),
+        hostPorts: (nodeId) => this.hosts.of(nodeId),
+        isRunning: (instance) => this.states.isRunning(scene, instance),
+        isPruned: (instance) => scene.pruned.get(markOf(instance))?.name === instance.name,
+        mayFollow: (planned, other) =>
+          planned.project === other.project && markOf(other) !== '' && setOf(markOf(planned)) === setOf(markOf(other)),
+        isVisible: ({ project, name }) => scene.may('GET', { ...object, project, name }),
+      });
+    this.conflicts.set(scene, conflicts);
+    return conflicts;
+  }
+}

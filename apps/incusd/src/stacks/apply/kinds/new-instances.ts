@@ -1,0 +1,96 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
+import { APPLY_KEYS, type ApplyObject } from '@incus/api/server/apply.js';
+import { architectureId, architectureName, architectureOfNode } from '@incus/api/values/architecture.js';
+import { expand, findInstance, insertInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import { insertStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { demandReferences } from '../../../core/access/referenced-objects.js';
+import { clock } from '../../../core/clock.js';
+import { ConfigChecks } from '../../../instances/admission/config-checks.js';
+import { admit, layered } from '../../../instances/admission/instance-admission.js';
+import { rootDisk } from '../../../instances/core/device-selectors.js';
+import { withImageDefaults } from '../../../instances/core/image-defaults.js';
+import { requestedProfiles } from '../../../instances/core/requested-profiles.js';
+import { noMemberFault, PlacementPlanner } from '../../../instances/placement/placement-planner.js';
+import { checkTarget } from '../../../core/member/member-targets.js';
+import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
+import { type Outcome, posted } from '../core/kind.js';
+import { collectionUrl, withTarget } from '../../../projects/sets/object-names.js';
+import type { Scene } from '../core/scene.js';
+import { HostPaths } from '../../../instances/devices/host-paths.js';
+import { InstanceImages } from './instance-images.js';
+import { startSteps } from './instance-steps.js';
+
+/** Plans the creation of instances. */
+@Injectable()
+export class NewInstances {
+  constructor(
+    @Inject(ConfigChecks) private readonly checks: ConfigChecks,
+    @Inject(InstanceImages) private readonly images: InstanceImages,
+    @Inject(PlacementPlanner) private readonly placement: PlacementPlanner,
+    @ThisMemberOf private readonly thisMember: ThisMember,
+  ) {}
+
+  /** The member that has the instance, or that would get it now. @throws Fault */
+  async memberOf(scene: Scene, wanted: ApplyObject): Promise<string> {
+    const { project, name, location } = wanted;
+    const existing = scene.read((view) => findInstance(view, project, name));
+    if (existing !== undefined) return existing.location;
+    if (!this.thisMember.isClustered) return this.thisMember.name;
+    const { type, expanded, architectures } = await this.draft(scene, wanted);
+    scene.read((view) => checkTarget(view, scene.callerOf(wanted), location));
+    const planned = { project, name, type, ...expanded, architectures, target: location };
+    const [placement] = await this.placement.on(await scene.rehearsal()).plan(scene.callerOf(wanted), [planned]);
+    if (placement?.chosen === undefined) throw noMemberFault(placement ?? { chosen: undefined, refused: new Map() });
+    return placement.chosen;
+  }
+
+  async create(scene: Scene, wanted: ApplyObject): Promise<Outcome> {
+    const { project, name, ephemeral, image, devices } = wanted;
+    const [rehearsal, description] = [await scene.rehearsal(), wanted.description ?? ''];
+    const checks = this.checks.on(rehearsal);
+    const { type, own, expanded, profiles, architectures } = await this.draft(scene, wanted);
+    const member = await this.memberOf(scene, wanted);
+    const nodeId = scene.read((view) => getNode(view, member)).id;
+    const isElsewhere = nodeId !== this.thisMember.id;
+    if (!isElsewhere) await checks.runnable(type);
+    await checks.raw(wanted);
+    await rehearsal.transaction(async (tx) => {
+      await HostPaths.during((paths) =>
+        admit(tx, checks, { project, name, type, nodeId, ...layered(own, expanded) }, { isElsewhere, paths }),
+      );
+      const common = { name, type, nodeId, description, createdAt: clock.timestamp() };
+      const architecture = architectureId(architectureName(architectures?.[0] ?? architectureOfNode(process.arch)));
+      const place = { project: getProject(tx, project), profileProject: effectiveProject(tx, project, 'profiles') };
+      await insertInstance(tx, { ...common, ...place, architecture, ephemeral, config: own.config, devices: own.devices, profiles });
+      const { name: pool } = getStoragePool(tx, nodeId, rootDisk(expanded.devices)[1]['pool'] ?? '');
+      await insertStorageVolume(tx, { ...common, pool, project, contentType: INSTANCE_TYPES[type].volumeContent, config: {} });
+    });
+    const config = image === '' ? wanted.config : { ...wanted.config, [APPLY_KEYS.image]: image };
+    const body = { name, type, description, ephemeral, config, devices, profiles, architecture: wanted.architecture };
+    const target = this.thisMember.isClustered ? wanted.location : '';
+    const { steps } = posted(wanted, { ...body, source: wanted.source ?? { type: 'none' } }, withTarget(collectionUrl(wanted), target));
+    return {
+      steps: [...steps, ...(wanted.state === 'running' || wanted.state === 'once' ? startSteps(wanted) : [])],
+      differences: image === '' ? [] : [{ field: 'image', from: '', to: image }],
+      location: this.thisMember.isClustered ? member : '',
+    };
+  }
+
+  private async draft(scene: Scene, wanted: ApplyObject) {
+    const { project, devices } = wanted;
+    const { image, architectures } = await this.images.require(scene, wanted, wanted.type);
+    const type = wanted.type === 'virtual-machine' ? wanted.type : (image?.type ?? 'container');
+    const profiles = wanted.profiles ?? image?.profiles ?? ['default'];
+    return scene.read((view) => {
+      demandReferences(view, scene.callerOf(wanted), project, { config: wanted.config, devices, profiles });
+      const contents = requestedProfiles(view, effectiveProject(view, project, 'profiles'), profiles);
+      const own = withImageDefaults(wanted, contents, image);
+      const allowed = wanted.architecture === '' ? architectures : [wanted.architecture];
+      return { type, profiles, own, expanded: expand(own, contents), architectures: allowed } as const;
+    });
+  }
+}

@@ -1,0 +1,76 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { faultFrom, invalid } from '@incus/base/fault.js';
+import { type ApplyPlan, type ApplyRunPost, applyTitle } from '@incus/api/server/apply.js';
+import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { ImageSource, isRemote, type SourceImage } from '../../instances/images/image-source.port.js';
+import { StoreOf } from '../../core/store.port.js';
+import { ApplyPlanner } from './apply-planner.js';
+import { objectUrl } from '../../projects/sets/object-names.js';
+import { mayRequest } from '../../projects/sets/request-rights.js';
+import type { RunFacts } from './core/scene.js';
+import { isStack } from '../../projects/sets/set-objects.js';
+import type { Run } from '../../projects/sets/stack-operations.js';
+
+export type Planned = Awaited<ReturnType<ApplyPlanner['plan']>> & Pick<RunFacts, 'pulled'>;
+
+/** Plans for a run: it pulls the images, and refuses a plan with errors or with losses that the client has not confirmed. */
+@Injectable()
+export class RunPlanner {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(ApplyPlanner) private readonly planner: ApplyPlanner,
+    @ImageSource private readonly images: ImageSource,
+  ) {}
+
+  /** The images decide which volumes the services get, and whether they change. So a stack is planned again after a download. */
+  async pullAndPlan(run: Run, post: ApplyRunPost, facts: RunFacts): Promise<Planned> {
+    const first = await this.plan(run, post, facts);
+    const pulled = await this.pull(run, first);
+    return isStack(post.set) && pulled.size > 0 ? this.plan(run, post, { ...facts, pulled }) : first;
+  }
+
+  async plan({ caller }: Run, post: ApplyRunPost, facts: RunFacts): Promise<Planned> {
+    const planned = await this.planner.plan(caller, { ...post, prepares: true }, facts);
+    requireSound(planned.plan, post.discard);
+    return { ...planned, ...(facts.pulled === undefined ? {} : { pulled: facts.pulled }) };
+  }
+
+  /** @returns By the link of the instance; without the cached images of new instances, which the plan knows. */
+  private async pull({ caller, operation }: Run, { plan, objects }: Planned): Promise<Map<string, SourceImage>> {
+    const changes = new Map(plan.changes.map((change) => [objectUrl(change), change]));
+    const pulled = new Map<string, SourceImage>();
+    const bySource = new Map<string, SourceImage>();
+    for (const object of objects) {
+      const { source, project, pull, image } = object;
+      const change = changes.get(objectUrl(object));
+      const type = object.type || 'container';
+      const mayRenew = (): boolean => this.store.readNow((view) => mayRequest(view, caller, 'POST', object, objectUrl(object, 'rebuild')));
+      const isNeeded = change?.differences.some(({ field }) => field === 'image') === true || (pull === 'always' && mayRenew());
+      // An image that needs a secret can be downloaded only once.
+      if (!isNeeded || source === null || !isRemote(source) || source.secret) continue;
+      if (this.store.readNow((view) => findProject(view, project)) === undefined) continue;
+      const isNewest = pull === 'always' || (pull === '' && change?.action === 'update');
+      const there = { ...caller, project };
+      if (!isNewest && (await this.images.cached(there, source, type)) !== undefined) continue;
+      const key = JSON.stringify([project, type, source, isNewest]);
+      const found =
+        bySource.get(key) ??
+        (await this.images.obtain(there, source, type, operation, caller.signal, { isNewest }).catch((error: unknown) => {
+          throw faultFrom(`Nothing was changed. Failed to pull image ${image} for ${applyTitle(object)}`, error);
+        }));
+      bySource.set(key, found);
+      pulled.set(objectUrl(object), found);
+    }
+    return pulled;
+  }
+}
+
+/** @throws Fault `invalid` */
+function requireSound({ errors, changes }: ApplyPlan, discard: readonly string[]): void {
+  if (errors.length > 0)
+    throw invalid(`Nothing was changed. ${errors.map((error) => `${applyTitle(error)}: ${error.message}`).join('\n')}`);
+  const lost = changes.filter((change) => change.deletes_data && !discard.includes(applyTitle(change)));
+  if (lost.length > 0)
+    throw invalid(`Nothing was changed. The plan now deletes the data of ${lost.map(applyTitle).join(', ')}. Apply again to confirm that`);
+}

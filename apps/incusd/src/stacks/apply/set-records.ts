@@ -1,0 +1,79 @@
+import { isDeepStrictEqual } from 'node:util';
+import { Injectable } from '@nestjs/common';
+import type { ApplyName, ApplyObject, ApplyPlan } from '@incus/api/server/apply.js';
+import type { Written } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../../core/access/caller.js';
+import { StoreOf } from '../../core/store.port.js';
+import { markPrefix, objectUrl } from '../../projects/sets/object-names.js';
+import { mayRequest } from '../../projects/sets/request-rights.js';
+import { objectsOfSets } from '../../projects/sets/set-objects.js';
+import { presumedWritten, protectionOf, writtenBy, writtenByEither } from '../../projects/sets/written-keys.js';
+import type { HeldSet } from '../../projects/sets/held-set.js';
+import type { Run } from '../../projects/sets/stack-operations.js';
+import type { StackVolume } from '../../projects/sets/moved-volumes.js';
+import { servicesIn } from './updates/checkpoint-objects.js';
+import { serviceNameOf } from '../../projects/sets/stack-layout.js';
+
+/** Records what a set has written on its objects. */
+@Injectable()
+export class SetRecords {
+  constructor(@StoreOf private readonly store: Store) {}
+
+  /** The run may end after any step, so the set owns both the old keys and the new ones. */
+  beforeChanges({ caller }: Run, held: HeldSet, plan: ApplyPlan, objects: readonly ApplyObject[]): Promise<void> {
+    const before = held.record.written;
+    const created = new Set(plan.changes.flatMap((change) => (change.action === 'create' ? [objectUrl(change)] : [])));
+    const either = this.editable(caller, objects).flatMap((one) => {
+      const url = objectUrl(one);
+      const had = before[url];
+      if (created.has(url)) return [[url, { ...writtenBy(one), ...(had?.protection && { protection: had.protection }) }] as const];
+      return had === undefined ? [] : [[url, writtenByEither(had, writtenBy(one))] as const];
+    });
+    return this.save(held, { ...before, ...Object.fromEntries(either) });
+  }
+
+  /** Before a stack goes down. The next apply gives these keys back to the services. */
+  keepProtection(held: HeldSet): Promise<void> {
+    const { written } = held.record;
+    const records = servicesIn(this.store, held).map(({ object, instance }) => {
+      const had = written[objectUrl(object)] ?? presumedWritten(instance, true);
+      return [objectUrl(object), { ...had, protection: protectionOf(instance, had) }] as const;
+    });
+    return this.save(held, { ...written, ...Object.fromEntries(records) });
+  }
+
+  /**
+   * What the set no longer describes keeps its record as long as it has the mark.
+   * @param options.moved The moved volumes of a stack that the file does not name yet.
+   * @param options.isPruned Services that are down lose their protection keys.
+   */
+  async afterChanges(
+    { caller }: Run,
+    held: HeldSet,
+    objects: readonly ApplyObject[],
+    { moved, isPruned }: { readonly moved: readonly StackVolume[]; readonly isPruned: boolean },
+  ): Promise<void> {
+    const { name, written } = held.record;
+    const marked = this.store.readNow((view) => objectsOfSets(view, markPrefix(caller.project, name)));
+    const known = new Set([...marked, ...objects].map((one) => objectUrl(one)));
+    const services = objects.filter(({ kind }) => kind === 'instance').map(serviceNameOf);
+    const isDown = ({ protection }: Written): boolean => !isPruned && protection !== undefined && !services.includes(protection.service);
+    const kept = Object.entries(written).filter(([url, record]) => known.has(url) || isDown(record));
+    const own = this.editable(caller, objects).map((one) => [objectUrl(one), writtenBy(one)] as const);
+    const away = moved.map((one) => {
+      const had = written[one.describedUrl] ?? { config: [], devices: {} };
+      return [one.describedUrl, one.mayBeCopy ? had : { ...had, movedTo: objectUrl(one) }] as const;
+    });
+    await this.save(held, Object.fromEntries([...kept, ...away, ...own]));
+  }
+
+  async save(held: HeldSet, written: Readonly<Record<string, Written>>): Promise<void> {
+    if (!isDeepStrictEqual(written, held.record.written)) await held.update({ written });
+  }
+
+  /** The record decides what a later run removes, perhaps with more rights. */
+  private editable<T extends ApplyName>(caller: Caller, objects: readonly T[]): T[] {
+    return this.store.readNow((view) => objects.filter((one) => mayRequest(view, caller, 'PUT', one)));
+  }
+}

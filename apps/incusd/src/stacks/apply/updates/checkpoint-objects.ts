@@ -1,0 +1,50 @@
+/** What a stack has of a checkpoint now. */
+import { messageOf } from '@incus/base/fault.js';
+import { isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
+import type { InstanceState } from '@incus/api/instances/instance-state.js';
+import { applyTitle } from '@incus/api/server/apply.js';
+import type { Checkpoint, Kept } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { clock } from '../../../core/clock.js';
+import { markPrefix } from '../../../projects/sets/object-names.js';
+import { objectsOfSets, type SetObject } from '../../../projects/sets/set-objects.js';
+import type { HeldSet } from '../../../projects/sets/held-set.js';
+import type { Run } from '../../../projects/sets/stack-operations.js';
+import { deleteSnapshot, forAll, stateOf } from './checkpoint-requests.js';
+import { type Service, servicesOf } from '../../../projects/sets/stack-services.js';
+
+export type Observed = Service & { readonly state: InstanceState };
+
+/** After a longer outage the services may have run for a long time, and only a person can decide to take their data back. */
+const RECOVERY_MS = 15 * 60_000;
+
+export const isRecent = (timestamp = ''): boolean => Math.abs(clock.nowMs() - Date.parse(timestamp)) < RECOVERY_MS;
+
+/** Such as `before-update-20260130-142501-7f3a`. */
+export const snapshotName = (start: string, { operation }: Run): string =>
+  `${start}-${clock.timestamp().slice(0, 19).replace(/[-:]/g, '').replace('T', '-')}-${operation.id.slice(0, 4)}`;
+
+export const servicesIn = (store: Store, { record: { project, name, written } }: HeldSet): Service[] =>
+  store.readNow((view) => servicesOf(view, project, name, written));
+
+export const observe = (run: Run, services: readonly Service[]): Promise<Observed[]> =>
+  Promise.all(services.map(async (one) => ({ ...one, state: await stateOf(run, one.object) })));
+
+/** A run-once service is not meant to stay up. */
+export const isUp = ({ object, instance, state }: Observed): boolean =>
+  object.state !== 'once' && (state.status !== 'Stopped' || isBetweenRestarts(instance.config));
+
+export const objectsIn = (store: Store, { record: { project, name } }: HeldSet): SetObject[] =>
+  store.readNow((view) => objectsOfSets(view, markPrefix(project, name), ['volume', 'instance']));
+
+/** Those that the stack still has, each on its present member. */
+export const present = (store: Store, held: HeldSet, kept: readonly Kept[]): SetObject[] =>
+  objectsIn(store, held).filter(({ kind, id }) => kept.some((one) => one.kind === kind && one.id === id));
+
+export async function deleteSnapshots(store: Store, run: Run, held: HeldSet, { snapshot, volumes, changed }: Checkpoint): Promise<void> {
+  await forAll(present(store, held, [...volumes, ...changed]), (one) =>
+    deleteSnapshot(run, one, snapshot).catch((error: unknown) =>
+      run.note(`Snapshot ${snapshot} of ${applyTitle(one)} is no longer needed, but was not deleted: ${messageOf(error)}`),
+    ),
+  );
+}

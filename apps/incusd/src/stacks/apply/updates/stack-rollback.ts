@@ -1,0 +1,136 @@
+import { Injectable } from '@nestjs/common';
+import { conflict, messageOf } from '@incus/base/fault.js';
+import { applyTitle } from '@incus/api/server/apply.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
+import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
+import type { Checkpoint, Kept } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { hasStatus } from '@incus/client/api-error.js';
+import { StoreOf } from '../../../core/store.port.js';
+import { objectUrl } from '../../../projects/sets/object-names.js';
+import type { SetObject } from '../../../projects/sets/set-objects.js';
+import { startSteps, stopStep } from '../kinds/instance-steps.js';
+import type { HeldSet } from '../../../projects/sets/held-set.js';
+import type { Run } from '../../../projects/sets/stack-operations.js';
+import { deleteSnapshots, isUp, objectsIn, observe, present, servicesIn, snapshotName } from './checkpoint-objects.js';
+import { deleteSnapshot, forAll, rename, requireSnapshot, restoreSnapshot, takeSnapshot } from './checkpoint-requests.js';
+import type { Service } from '../../../projects/sets/stack-services.js';
+import { hasOtherUsers } from './update-scope.js';
+import { restoreSource } from './stack-history.js';
+
+export interface RescueState {
+  /** The snapshots that keep what the rollback discards. */
+  readonly rescue?: string;
+}
+
+/** Brings a stack back to a checkpoint. Each part can be repeated after a crash. */
+@Injectable()
+export class StackRollback {
+  constructor(@StoreOf private readonly store: Store) {}
+
+  /**
+   * @param savesRoots The changed services have run for a while, so their root disks are kept too.
+   * @returns What it did, for people. @throws Before it stops anything, where that can be foreseen
+   */
+  async run(run: Run, held: HeldSet<RescueState>, given: Checkpoint, { savesRoots }: { readonly savesRoots: boolean }): Promise<string> {
+    await held.holdMembers({ pausesRestarts: true });
+    const { snapshot } = given;
+    const [volumes = [], changed = []] = [given.volumes, given.changed].map((kept) => present(this.store, held, kept));
+    const services = await observe(run, servicesIn(this.store, held));
+    const [added, saved] = [
+      services.filter(({ object }) => given.added.includes(object.name)),
+      savesRoots ? [...volumes, ...changed] : volumes,
+    ];
+    // A further attempt needs new snapshots only if a service has run since the last one.
+    const earlier = services.some(isUp) ? undefined : held.workflow.state.rescue;
+    this.requirePossible(given, { volumes, changed, services, added, saved: earlier === undefined ? saved : [] });
+    await held.workflow.save({ rescue: earlier });
+    await forAll([...volumes, ...changed], (one) =>
+      requireSnapshot(run, one, snapshot).catch((error: unknown) => {
+        throw new Error(`Cannot read snapshot ${snapshot} of ${applyTitle(one)}: ${messageOf(error)}`, { cause: error });
+      }),
+    );
+    run.progress('Rolling back');
+    // Services that a later run has added or started run on.
+    const later = services.filter((one) => isUp(one) && !changed.some(({ id }) => id === one.instance.id)).map(({ object }) => object.name);
+    const checkpoint = { ...given, running: [...new Set([...given.running, ...later])] };
+    const last = held.record.checkpoints.last?.snapshot === snapshot ? undefined : held.record.checkpoints.last;
+    // From here on the stack is neither version, which a crash must not hide.
+    await held.update({ checkpoints: { last, open: { ...checkpoint, phase: 'taken' } } });
+    for (const { object, instance } of services.toReversed()) await run.finalSteps.take(stopStep(object, instance));
+    const name = earlier ?? (await this.rescue(run, held, saved));
+    for (const { object } of added) await run.finalSteps.take({ type: 'send', method: 'DELETE', url: objectUrl(object) });
+    await forAll([...volumes, ...changed], (one) => restoreSnapshot(run, one, snapshot));
+    await this.setAside(run, held, checkpoint, name);
+    await restoreSource(run, held, checkpoint.revision);
+    await held.update({
+      written: { ...held.record.written, ...checkpoint.written },
+      checkpoints: { last, open: { ...checkpoint, phase: 'restored' } },
+    });
+    await this.finish(run, held, checkpoint);
+    const kept = saved.length === 0 ? '' : ` What was written since is in the snapshots ${name}.`;
+    return `The stack is back as it was at ${checkpoint.createdAt}.${kept}`;
+  }
+
+  /** What follows the restores. A service that fails to start does not keep the others down. */
+  async finish(run: Run, held: HeldSet, checkpoint: Checkpoint): Promise<void> {
+    const { running } = checkpoint;
+    await held.holdMembers({ pausesRestarts: false });
+    for (const { object } of servicesIn(this.store, held).filter((one) => running.includes(one.object.name)))
+      for (const step of startSteps({ ...object, depends_on: object.depends_on.filter((name) => running.includes(name)) }))
+        await run.finalSteps.take(step).catch((error: unknown) => {
+          // This daemon stops, or the member of the service is away. A recovery starts it.
+          if (hasStatus(error, 503)) throw error;
+          run.note(`After the rollback, ${object.name} has a problem: ${messageOf(error)}`);
+        });
+    await deleteSnapshots(this.store, run, held, checkpoint);
+    await held.update({ checkpoints: { last: held.record.checkpoints.last } });
+  }
+
+  /** Takes all snapshots or none, so that failed attempts do not fill the pool. @returns Their name */
+  private async rescue(run: Run, held: HeldSet<RescueState>, objects: readonly SetObject[]): Promise<string> {
+    const name = snapshotName('rolled-back', run);
+    try {
+      await forAll(objects, (one) => takeSnapshot(run, one, name));
+    } catch (error) {
+      await Promise.allSettled(objects.map((one) => deleteSnapshot(run, one, name)));
+      throw error;
+    }
+    await held.workflow.save({ rescue: name });
+    return name;
+  }
+
+  /** The services are back on their root disks. A later update would attach these volumes with the data of this one. */
+  private async setAside(run: Run, held: HeldSet, { addedVolumes }: Checkpoint, suffix: string): Promise<void> {
+    for (const volume of objectsIn(this.store, held).filter((one) => addedVolumes.some((other) => objectUrl(other) === objectUrl(one)))) {
+      await rename(run, volume, `${volume.name}-${suffix}`);
+      run.note(`The new ${applyTitle(volume)} is now ${quote(`${volume.name}-${suffix}`)}. Delete it when you no longer need it`);
+    }
+  }
+
+  /** @throws Fault `conflict`, `forbidden` */
+  private requirePossible(
+    checkpoint: Checkpoint,
+    {
+      volumes,
+      changed,
+      saved,
+      services,
+      added,
+    }: Record<'volumes' | 'changed' | 'saved', readonly SetObject[]> & Record<'services' | 'added', readonly Service[]>,
+  ): void {
+    // What is left out would not match the rest.
+    const isGone = ({ kind, id }: Kept): boolean => ![...volumes, ...changed].some((one) => one.kind === kind && one.id === id);
+    const gone = [...checkpoint.volumes, ...checkpoint.changed].find(isGone);
+    if (gone !== undefined) throw conflict(`Cannot roll back: ${applyTitle(gone)} was deleted or renamed since the update`);
+    const guarded = added.find(({ instance }) => isTrue(instance.expandedConfig['security.protection.delete']));
+    if (guarded !== undefined)
+      throw conflict(`Cannot roll back: the update has added ${applyTitle(guarded.object)}, which has security.protection.delete`);
+    const instances = services.map(({ instance }) => instance);
+    this.store.readNow((view) => {
+      const shared = volumes.find((one) => hasOtherUsers(view, one, instances));
+      if (shared !== undefined) throw conflict(`Cannot roll back: ${applyTitle(shared)} is now used outside the stack. Detach it there`);
+      if (saved[0] !== undefined) requireSnapshotsAllowed(view, saved[0].project, saved.length);
+    });
+  }
+}

@@ -1,0 +1,153 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { messageOf } from '@incus/base/fault.js';
+import { type ApplyName, type ApplyObject, type ApplyPlan, applyTitle } from '@incus/api/server/apply.js';
+import type { Checkpoint } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { latestRevisionOf } from '@incus/db/repositories/projects/stack-revisions.repository.js';
+import { clock } from '../../../core/clock.js';
+import { StoreOf } from '../../../core/store.port.js';
+import { nameOf, objectUrl } from '../../../projects/sets/object-names.js';
+import { completionStep, trialStep } from '../kinds/instance-steps.js';
+import type { HeldSet } from '../../../projects/sets/held-set.js';
+import type { Run } from '../../../projects/sets/stack-operations.js';
+import { deleteSnapshots, isRecent, isUp, observe, servicesIn, snapshotName } from './checkpoint-objects.js';
+import { forAll, freeze, takeSnapshot, thaw } from './checkpoint-requests.js';
+import { type RescueState, StackRollback } from './stack-rollback.js';
+import type { UpdateScope } from './update-scope.js';
+
+export interface UpdateState extends RescueState {
+  /** Tells its checkpoint from that of an earlier update, which was interrupted. */
+  readonly snapshot?: string;
+}
+
+export interface Update {
+  readonly scope: UpdateScope;
+  readonly plan: ApplyPlan;
+  readonly objects: readonly ApplyObject[];
+  /** What the set had written. */
+  readonly before: Checkpoint['written'];
+}
+
+const firstDeletionOf = ({ changes }: ApplyPlan): number => changes.findLastIndex(({ action }) => action !== 'delete') + 1;
+
+/** Updates a stack whole or not at all, with its data (decision 83). */
+@Injectable()
+export class StackUpdates {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(StackRollback) private readonly rollback: StackRollback,
+  ) {}
+
+  /** Makes the changes that a rollback can take back, and waits until the services work. @param working See {@link takeCheckpoint}. */
+  async change(run: Run, { plan, objects }: Update, working: readonly string[]): Promise<void> {
+    await run.steps.prepare(plan.prepare ?? []);
+    for (const change of plan.changes.slice(0, firstDeletionOf(plan))) {
+      run.progress(`Updating ${applyTitle(change)}`);
+      await run.steps.carryOut(change);
+    }
+    run.progress('Waiting for the services');
+    await forAll(objects, (object) => this.verify(run, plan, object, working));
+  }
+
+  /** From here on a failure restores the snapshots. */
+  async arm(held: HeldSet): Promise<void> {
+    const { open, last } = held.record.checkpoints;
+    await held.update({ checkpoints: { last, open: open && { ...open, phase: 'taken' } } });
+  }
+
+  /** @returns What it did, for people. */
+  async undo(run: Run, held: HeldSet<UpdateState>, { isRecovery }: { readonly isRecovery: boolean }): Promise<string | undefined> {
+    const { open } = held.record.checkpoints;
+    if (open?.phase !== 'taken' || open.snapshot !== held.workflow.state.snapshot) return undefined;
+    if (isRecovery && !isRecent(open.createdAt)) return undefined;
+    return this.rollback.run(run, held, open, { savesRoots: isRecovery });
+  }
+
+  /** Accepts the update, and then deletes what it prunes. */
+  async commit(run: Run, held: HeldSet, { plan }: Update): Promise<void> {
+    await this.close(run, held, { isOutdated: false });
+    for (const change of plan.changes.slice(0, firstDeletionOf(plan))) run.made(change);
+    await run.steps.follow({ changes: plan.changes.slice(firstDeletionOf(plan)) }, run.made);
+  }
+
+  /** Removes a checkpoint that was never completed, and ends a rollback that has restored everything. */
+  async clearAway(run: Run, held: HeldSet): Promise<void> {
+    const { open, last } = held.record.checkpoints;
+    if (open?.phase === 'restored') await this.rollback.finish(run, held, open);
+    if (open?.phase !== 'taking') return;
+    await forAll(
+      servicesIn(this.store, held).filter(({ object }) => open.running.includes(object.name)),
+      ({ object }) => thaw(run, object),
+    );
+    await deleteSnapshots(this.store, run, held, open);
+    await held.update({ checkpoints: { last } });
+  }
+
+  /**
+   * After a run that has succeeded: its checkpoint, or that of an interrupted one, replaces the last.
+   * @param isOutdated The run has updated services without a checkpoint, so no earlier one restores them all.
+   */
+  async close(run: Run, held: HeldSet, { isOutdated }: { readonly isOutdated: boolean }): Promise<void> {
+    const { open, last } = held.record.checkpoints;
+    const kept = isOutdated ? undefined : (open ?? last);
+    if (open === undefined && kept === last) return;
+    await held.update({ checkpoints: { last: kept } });
+    for (const one of [open, last]) if (one !== undefined && one !== kept) await deleteSnapshots(this.store, run, held, one);
+  }
+
+  /** @returns The names of the services that work. */
+  async takeCheckpoint(run: Run, held: HeldSet<UpdateState>, { scope, plan, objects, before }: Update): Promise<string[]> {
+    await held.holdMembers();
+    await this.close(run, held, { isOutdated: false });
+    const services = await observe(run, servicesIn(this.store, held));
+    const up = services.filter(isUp);
+    const checkpoint = {
+      snapshot: snapshotName('before-update', run),
+      createdAt: clock.timestamp(),
+      volumes: scope.volumes,
+      changed: scope.changed,
+      added: plan.changes.flatMap(({ kind, action, name }) => (kind === 'instance' && action === 'create' ? [name] : [])),
+      addedVolumes: newVolumesOf(
+        objects.filter((one) => scope.changed.some((other) => objectUrl(other) === objectUrl(one))),
+        plan,
+      ),
+      running: up.map(({ object }) => object.name),
+      written: before,
+      revision: this.store.readNow((view) => latestRevisionOf(view, held.record.id)),
+    };
+    await held.workflow.save({ snapshot: checkpoint.snapshot });
+    const { last } = held.record.checkpoints;
+    await held.update({ checkpoints: { last, open: { ...checkpoint, phase: 'taking' } } });
+    run.progress('Taking snapshots');
+    try {
+      await forAll(scope.changed, (one) => takeSnapshot(run, one, checkpoint.snapshot));
+      // The snapshot of a single volume would be no instant either on a pool that copies it.
+      const paused = scope.volumes.length === 0 ? [] : services.filter(({ state }) => ['Running', 'Ready'].includes(state.status));
+      try {
+        await forAll(paused, ({ object }) => freeze(run, object));
+        await forAll(scope.volumes, (one) => takeSnapshot(run, one, checkpoint.snapshot));
+      } finally {
+        await forAll(paused, ({ object }) => thaw(run, object));
+      }
+    } catch (error) {
+      throw new Error(`Nothing was changed. Failed to take the snapshots before the update: ${messageOf(error)}`, { cause: error });
+    }
+    const working = up.filter(({ state }) => ['Running', 'Ready'].includes(state.status) && state.x_health?.status !== 'unhealthy');
+    return working.map(({ object }) => object.name);
+  }
+
+  /** A service that was unwell before, and has not changed, says nothing about the update. */
+  private async verify(run: Run, { changes }: ApplyPlan, object: ApplyObject, working: readonly string[]): Promise<void> {
+    if (object.kind !== 'instance') return;
+    const hasStarted = changes.some((one) => objectUrl(one) === objectUrl(object) && one.steps.some(({ type }) => type === 'start'));
+    if (hasStarted) await run.steps.take(object.state === 'once' ? completionStep(object) : trialStep(object));
+    else if (working.includes(object.name) && object.state === 'running') await run.steps.take(trialStep(object, 0));
+  }
+}
+
+function newVolumesOf(services: readonly ApplyObject[], { changes }: ApplyPlan): ApplyName[] {
+  const disks = services.flatMap(({ devices }) => Object.values(devices));
+  const isAttached = ({ pool, name }: ApplyName): boolean =>
+    disks.some((disk) => disk['pool'] === pool && disk['source']?.split('/')[0] === name);
+  return changes.filter((one) => one.kind === 'volume' && one.action === 'create' && isAttached(one)).map(nameOf);
+}

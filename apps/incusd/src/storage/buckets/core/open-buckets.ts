@@ -1,0 +1,53 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { BucketName, BucketRecord } from '@incus/db/repositories/storage/storage-buckets.repository.js';
+import { PoolMounts } from '../../pools/pool-mounts.js';
+import { ObjectStore } from '../objects/object-store.js';
+import { bucketRef } from './bucket-names.js';
+import { BucketUses } from './bucket-uses.js';
+
+/** The process that serves S3. It alone changes objects. */
+export interface BucketServer {
+  /** Resolves when it has the keys and sizes that are committed now. */
+  syncSetup(): Promise<void>;
+  /** Resolves when it no longer uses the bucket's volume. */
+  release(id: string): Promise<void>;
+}
+
+export const bucketId = ({ pool, project, name }: BucketName): string => `${pool}/${project}/${name}`;
+
+/** The buckets of this member that the daemon reads, or has opened for the S3 server. */
+@Injectable()
+export class OpenBuckets {
+  /** Undefined while S3 is not served. */
+  server: BucketServer | undefined;
+  private readonly uses = new BucketUses();
+
+  constructor(@Inject(PoolMounts) private readonly mounts: PoolMounts) {}
+
+  /** As `BucketUses.use`, with a store that only reads. */
+  read<T>(bucket: BucketRecord, signal: AbortSignal, work: (store: ObjectStore, signal: AbortSignal) => Promise<T>): Promise<T> {
+    const open = async (closing: AbortSignal): Promise<ObjectStore> => {
+      const { driver, spec } = this.mounts.usable(bucket.pool);
+      await driver.volumes.activate(spec, bucketRef(bucket));
+      return ObjectStore.open(driver.volumes.path(spec, bucketRef(bucket)), closing, 'reader');
+    };
+    return this.uses.use({ id: bucketId(bucket), open }, 'daemon', signal, work);
+  }
+
+  /** Call it after a commit that changes a bucket or its keys. */
+  async syncSetup(): Promise<void> {
+    await this.server?.syncSetup();
+  }
+
+  /** Ends the requests and exports of a bucket, and refuses new ones during `work`. */
+  whileClosed(bucket: BucketName, work: () => Promise<void>): Promise<void> {
+    return this.uses.whileClosed(bucketId(bucket), async () => {
+      await this.server?.release(bucketId(bucket));
+      await work();
+    });
+  }
+
+  stop(): Promise<void> {
+    return this.uses.stop();
+  }
+}
