@@ -93,6 +93,7 @@ export const DISK_RULES: DeviceRules = {
   size: safe(optional(isSize)),
   'size.state': safe(optional(isSize)),
   source: guarded(byOwnRule('restricted.devices.disk', 'restricted.devices.disk.paths'), oneLine),
+  'source.backup': safe(optional(isBool)),
   // The start creates nothing outside the paths that `source` may have.
   'source.create': safe(optional(isBool)),
   wwn: safe(optional(isWwn)),

@@ -38,6 +38,7 @@ export const DISK_TEXTS: KeyTexts = {
     'Uses an idmapped mount, so that host files have the UIDs and GIDs of the container. `auto`: only where that is possible.',
     '`false`',
   ],
+  'source.backup': ['Whether backups and the rollbacks of a stack include this path of the host.', 'neither: the status is partial'],
   'source.create': ['Creates `source` as a directory of the host if it is missing. For containers.', '`false`'],
   size: ['Size of the root disk, or of a tmpfs disk.', 'no limit; half of the memory for tmpfs'],
   'initial.*': [

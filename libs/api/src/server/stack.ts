@@ -1,6 +1,6 @@
 /** `/1.0/x-stacks`: the services, volumes and networks of one Compose file. See `docs/instances/stacks.md`. */
 
-import type { DevicesMap } from '../values/config-map.js';
+import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 import type { StackRevision } from './stack-source.js';
 
 export const STACKS_EXTENSION = 'x_stacks';
@@ -86,10 +86,13 @@ export function stackNetworkName(project: string, stack: string, network: string
 const SYSTEM_PATH = /^\/(etc\/(localtime|timezone)|usr\/share\/zoneinfo(\/.*)?|(usr\/)?lib\/modules)$/;
 const HOST_DEVICE = /^(unix-.*|gpu|usb|pci|infiniband)$/;
 
+export const isHostDataDisk = ({ type, pool, source = '' }: ConfigMap): boolean =>
+  type === 'disk' && !pool && source.startsWith('/') && !SYSTEM_PATH.test(source);
+
 export const hostPathsOf = (devices: DevicesMap): string[] =>
-  Object.values(devices).flatMap(({ type, pool, source = '' }) =>
-    type === 'disk' && !pool && source.startsWith('/') && !SYSTEM_PATH.test(source) ? [source] : [],
-  );
+  Object.values(devices)
+    .filter(isHostDataDisk)
+    .map(({ source = '' }) => source);
 
 /** The host path or the name of the host device that keeps a service on its member. */
 export const pinOf = (devices: DevicesMap): string | undefined =>

@@ -222,6 +222,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [automaticShift, 24],
   [emulatedBuses, 24],
   [deviceOption('disk', 'source.create'), 24],
+  [deviceOption('disk', 'source.backup'), 25],
   ...[...Object.keys(OCI_PROCESS_RULES), RESTART_POLICY_KEY, EXIT_STATUS_KEY].map((name) => [key(name), 24] as const),
   [deviceOption('disk', 'dependent'), 22],
   [key('btrfs.create_options'), 22],

@@ -1,13 +1,12 @@
 import { recordedSource } from '@incus/api/images/image-updates.js';
 import { APPLY_KEYS, type ApplyObject, bareObject } from '@incus/api/server/apply.js';
-import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Written } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { markPrefix, objectUrl } from './object-names.js';
+import { markOf, markPrefix, objectUrl } from './object-names.js';
 import { orderOf } from './ordering.js';
 import { setOf } from './set-marks.js';
-import { objectsOfSets } from './set-objects.js';
+import { isStack, objectsOfSets } from './set-objects.js';
 import { presumedWritten } from './written-keys.js';
 
 export interface Service {
@@ -47,9 +46,9 @@ export function servicesOf(view: View, project: string, set: string, records: Re
   });
 }
 
-/** The other services of the stack that an instance belongs to. */
-export function servicesBeside(view: View, { id, project, config }: InstanceRecord): InstanceRecord[] {
-  const set = setOf(config[APPLY_KEYS.set] ?? '');
-  const all = set.startsWith(`${project}/${STACK_SET_PREFIX}`) ? objectsOfSets(view, `${set} `, ['instance']) : [];
-  return all.some((one) => one.id === id) ? all.flatMap((one) => (one.id === id ? [] : (findInstanceById(view, one.id) ?? []))) : [];
+/** The set of the stack that an instance belongs to, such as `compose.shop`. */
+export function stackSetOf({ project, name, config }: Pick<InstanceRecord, 'project' | 'name' | 'config'>): string | undefined {
+  const mark = config[APPLY_KEYS.set] ?? '';
+  const set = setOf(mark).slice(project.length + 1);
+  return isStack(set) && mark === markOf(markPrefix(project, set), { ...bareObject('instance', name), project }) ? set : undefined;
 }

@@ -235,6 +235,7 @@ export const DEVICE_LABELS: Labels = {
   size: 'Size',
   'size.state': 'Space for saved state',
   source: 'Source',
+  'source.backup': 'Include in backups',
   'source.create': 'Create the directory',
   uid: 'Owner',
   vendorid: 'Vendor ID',

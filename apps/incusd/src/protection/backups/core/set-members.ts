@@ -1,10 +1,7 @@
-import { isDependentDisk } from '@incus/api/devices/devices.js';
-import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
-import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { servicesBeside } from '../../../projects/sets/stack-services.js';
+import { mountsOf, stackOf } from '../../../projects/sets/workloads.js';
 
 export interface AttachedVolume {
   readonly device: string;
@@ -13,20 +10,17 @@ export interface AttachedVolume {
 }
 
 /** Each custom volume of an instance once. A dependent one comes with the disk that makes it so. */
-export function attachedVolumes(view: View, { project, nodeId, expandedDevices }: InstanceRecord): AttachedVolume[] {
+export function attachedVolumes(view: View, instance: InstanceRecord): AttachedVolume[] {
   const found = new Map<number, AttachedVolume>();
-  for (const [device, disk] of volumeDisks(expandedDevices)) {
-    const key = { project: effectiveProject(view, project, 'storage.volumes'), pool: disk['pool'] ?? '', name: volumeNameOf(disk) };
-    const [volume, dependent] = [findStorageVolume(view, { ...key, type: 'custom', nodeId }), isDependentDisk(disk)];
+  for (const { device, volume, isDependent: dependent } of mountsOf(view, instance))
     if (volume !== undefined && (dependent || !found.has(volume.id))) found.set(volume.id, { device, dependent, volume });
-  }
   return [...found.values()];
 }
 
 /** With `backups.volumes=stack`, also those of the other services on its member, each with the disk `SERVICE.DEVICE`. */
 export function volumesOfSet(view: View, instance: InstanceRecord): AttachedVolume[] {
   const found = new Map(attachedVolumes(view, instance).map((one) => [one.volume.id, one]));
-  const services = instance.expandedConfig['backups.volumes'] === 'stack' ? servicesBeside(view, instance) : [];
+  const services = instance.expandedConfig['backups.volumes'] === 'stack' ? stackOf(view, instance) : [];
   for (const service of services.filter(({ nodeId }) => nodeId === instance.nodeId))
     for (const { device, volume } of attachedVolumes(view, service))
       if (!found.has(volume.id)) found.set(volume.id, { device: `${service.name}.${device}`, dependent: false, volume });
