@@ -8,10 +8,11 @@ import { quote } from '@incus/api/values/go-text.js';
 import { ifPresent } from '../host/files/if-present.js';
 import type { Confinement } from '../host/programs/confinement.js';
 import { start } from '../host/programs/process.js';
-import { mkdir, mkdtemp, readFile, rm, writeFile } from '../host/lanes/files.js';
+import { mkdir, readFile, rm, writeFile } from '../host/lanes/files.js';
 import { complaintOf, Complaints, failedBy, ResticFault, Retries } from './restic-complaints.js';
 import { resticConfinement } from './restic-confinement.js';
 import type { ResticProgram } from './restic-program.js';
+import { cacheFlags, isUnwritable, makeRunFolder } from './full-disk.js';
 
 /** How this server runs restic. */
 export interface ResticHost {
@@ -130,11 +131,11 @@ export class Restic {
 
   private async attempt(args: readonly string[], options: ResticRun): Promise<void> {
     options.signal.throwIfAborted();
-    await mkdir(this.host.scratch, { recursive: true, mode: 0o700 });
-    const folder = await mkdtemp(join(this.host.scratch, 'run-'));
+    const folder = await makeRunFolder(this.host.scratch);
     try {
       const flags = [...(await this.connectionFlags(folder)), ...this.limitFlags(options.limits)];
       await this.makeDirectories(args);
+      flags.push(...(await cacheFlags(this.host.cache)));
       const prepared = (await options.prepare?.(folder)) ?? {};
       try {
         await this.execute([...flags, ...args], folder, prepared, options);
@@ -149,7 +150,7 @@ export class Restic {
   /** In its sandbox restic has only the directories that exist. */
   private async makeDirectories([command]: readonly string[]): Promise<void> {
     await mkdir(this.host.cache, { recursive: true, mode: 0o700 }).catch((error: unknown) => {
-      if (!['ENOSPC', 'EDQUOT', 'EROFS'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+      if (!isUnwritable(error)) throw error;
     });
     if (command !== 'init' || this.directory === undefined) return;
     await mkdir(this.directory, { recursive: true, mode: 0o700 }).catch((error: unknown) => {
