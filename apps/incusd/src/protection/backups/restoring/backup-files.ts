@@ -12,12 +12,21 @@ import type { Caller } from '../../../core/access/caller.js';
 import { clock } from '../../../core/clock.js';
 import type { FoundBackup } from '../core/backup-catalog.js';
 import type { ResticRunner } from '../core/restic-runner.js';
+import { describedInstance, partOf } from './backup-reading.js';
 
 export interface PulledFile {
   /** It ends with an error if restic fails, so that no client takes a part for the whole. */
   readonly body: Readable;
   /** Undefined for a directory, which is a tar archive. */
   readonly size: number | undefined;
+}
+
+interface Location {
+  readonly backup: RepositoryBackup;
+  /** As the client means it. */
+  readonly inner: string;
+  /** As restic has it in that backup. */
+  readonly whole: string;
 }
 
 /** A client that reads nothing for so long is cut off. */
@@ -35,15 +44,31 @@ function pathsOf({ type }: RepositoryBackup, path: string): { readonly inner: st
   return { inner, whole: posix.resolve(`/${VOLUME_NAME}`, type === 'container' ? 'rootfs' : '.', `.${inner}`) };
 }
 
+/** A path at or below a disk of a container leads into the backup of that disk's volume, if the set has it. */
+async function locate(restics: ResticRunner, found: FoundBackup, path: string, caller: Caller): Promise<Location> {
+  const { backup } = found;
+  const { inner, whole } = pathsOf(backup, path);
+  const volumes = backup.volumes ?? [];
+  if (backup.type !== 'container' || volumes.length === 0 || inner === '/') return { backup, inner, whole };
+  const { config } = await restics.query(caller, () => describedInstance(found, caller.signal));
+  const [mount] = Object.values(config.container.expandedDevices)
+    .filter((device) => device['type'] === 'disk' && device['path'])
+    .map((disk) => ({ disk, at: posix.resolve('/', disk['path'] ?? '') }))
+    .filter(({ at }) => `${inner}/`.startsWith(`${at}/`))
+    .sort((a, b) => b.at.length - a.at.length);
+  const [name, ...directory] = (mount?.disk['source'] ?? '').split('/');
+  const volume = volumes.find((one) => one.pool === mount?.disk['pool'] && one.name === name);
+  if (mount === undefined || volume === undefined) return { backup, inner, whole };
+  if (volume.backup === '') throw notFound(`${quote(inner)} is in volume ${quote(volume.name)}, whose backup is gone or damaged`);
+  const part = partOf(found, volume).backup;
+  return { backup: part, inner, whole: pathsOf(part, posix.join('/', ...directory, inner.slice(mount.at.length))).whole };
+}
+
 const missing = (path: string): Fault => notFound(`The backup has no ${quote(path)}. Symbolic links in the path are not followed`);
 
-export async function listDirectory(
-  restics: ResticRunner,
-  { restic, backup }: FoundBackup,
-  path: string,
-  caller: Caller,
-): Promise<BackupDirectory> {
-  const { inner, whole } = pathsOf(backup, path);
+export async function listDirectory(restics: ResticRunner, found: FoundBackup, path: string, caller: Caller): Promise<BackupDirectory> {
+  const { restic } = found;
+  const { backup, inner, whole } = await locate(restics, found, path, caller);
   const listing = await restics.query(caller, () => listEntries(restic, backup.id, whole, ENTRIES_MAX + 1, caller.signal));
   if (listing === undefined) throw missing(inner);
   if (listing.type !== 'dir') throw invalid(`${quote(inner)} is not a directory`);
@@ -53,9 +78,10 @@ export async function listDirectory(
   return { entries, truncated: listing.entries.length > ENTRIES_MAX };
 }
 
-export async function pullFile(restics: ResticRunner, { restic, backup }: FoundBackup, path: string, caller: Caller): Promise<PulledFile> {
+export async function pullFile(restics: ResticRunner, found: FoundBackup, path: string, caller: Caller): Promise<PulledFile> {
   const { signal } = caller;
-  const { inner, whole } = pathsOf(backup, path);
+  const { restic } = found;
+  const { backup, inner, whole } = await locate(restics, found, path, caller);
   const entry = await restics.query(caller, () => findEntry(restic, backup.id, whole, signal));
   if (entry === undefined) throw missing(inner);
   if (entry.type !== 'file' && entry.type !== 'dir')
