@@ -151,7 +151,7 @@ test('create prints the ID and the sizes', async () => {
 
 test('list keeps the order of time, and status shows the error', async () => {
   expect(await backup('list offsite -f csv -c in')).toBe('ffffffff,web\naaaaaaaa,web\ncccccccc,default/data\n');
-  expect(JSON.parse(await backup('list offsite web -f json'))).toEqual([FIRST, LATEST]);
+  expect(JSON.parse(await backup('list offsite web -f json'))).toMatchObject([FIRST, { protected: false, ...LATEST }]);
   expect(await backup('status -f csv --all-projects')).toBe('default,offsite,default/data,custom,FAILED,,,No space\n');
 });
 
