@@ -14,6 +14,8 @@ import { parseDeviceOverrides } from '../../input/key-values.js';
 import { quoted } from '../../output/go-text.js';
 import { Progress } from '../../output/progress.js';
 import { migrate, sameConnection } from '../transfer/migrate.js';
+import { copiedDisks } from './copied-disks.js';
+import { isDependentDisk } from '@incus/api/devices/devices.js';
 
 export const MODES_HELP = `Transfer modes (--mode):
  - pull: Target server pulls the data from the source server (source must listen on network)
@@ -143,9 +145,15 @@ function rootDiskName(devices: DevicesMap): string | undefined {
   return names.length === 1 ? names[0] : undefined;
 }
 
-function devicesOf(original: DevicesMap | null, options: CopyOptions): DevicesMap {
-  const devices: DevicesMap = { ...original };
-  for (const [name, override] of parseDeviceOverrides(options.device ?? [])) {
+/** @param present The devices that the source has now. Only their dependent volumes are copied. */
+function devicesOf(original: DevicesMap | null, present: DevicesMap, { source, target, to, options }: Copy): DevicesMap {
+  const overrides = parseDeviceOverrides(options.device ?? []);
+  const isSameProject = sameConnection(source, target) && projectOf(source) === projectOf(target);
+  const place = { name: to, pool: options.storage, isSameProject };
+  const copied = Object.fromEntries(Object.entries(original ?? {}).filter(([name]) => isDependentDisk(present[name])));
+  const isNew = !options.refresh && !options.move;
+  const devices: DevicesMap = { ...original, ...(isNew && copiedDisks(copied, Object.fromEntries(overrides), place)) };
+  for (const [name, override] of overrides) {
     // A device of type none hides that of a profile; nothing of the old one may stay.
     devices[name] = override['type'] === 'none' ? { type: 'none' } : { ...devices[name], ...override };
   }
@@ -168,12 +176,13 @@ function keptConfig(original: Record<string, string> | null, options: CopyOption
 }
 
 /** The instance to be made, without where it comes from. */
-function request(original: InstancePut | InstanceSnapshot, { to, options }: Copy): InstancePut & { name: string } {
+function request(original: InstancePut | InstanceSnapshot, instance: Instance, copying: Copy): InstancePut & { name: string } {
+  const { to, options } = copying;
   const profiles = options.profile === undefined ? (options['no-profiles'] ? [] : original.profiles) : [...options.profile];
   return {
     architecture: original.architecture,
     config: keptConfig(original.config, options),
-    devices: devicesOf(original.devices, options),
+    devices: devicesOf(original.devices, instance.devices ?? {}, copying),
     ephemeral: options.ephemeral ?? original.ephemeral,
     profiles,
     stateful: false,
@@ -201,7 +210,7 @@ async function fromInstance(cli: Cli, copying: Copy): Promise<void> {
   const { source, target, from, options, progress } = copying;
   const { value: instance } = await source.get<Instance>(path`/1.0/instances/${from}`);
   const wasRunning = instance.status_code === StatusCode.Running;
-  const put = { ...request(instance, copying), stateful: instance.stateful, description: instance.description };
+  const put = { ...request(instance, instance, copying), stateful: instance.stateful, description: instance.description };
   const live = options.live && wasRunning;
   const isOneOperation = options.refresh && (await target.hasExtension('x_refresh_config'));
   const common = {
@@ -292,7 +301,7 @@ async function fromSnapshot(copying: Copy): Promise<void> {
   const { value: snapshot } = await source.get<InstanceSnapshot>(url);
   const { value: instance } = await source.get<Instance>(path`/1.0/instances/${parent}`);
   const withState = snapshot.stateful && options.live;
-  const put = { ...request(snapshot, copying), stateful: withState };
+  const put = { ...request(snapshot, instance, copying), stateful: withState };
   const common = { live: false, certificate: '', allow_inconsistent: false, 'base-image': snapshot.config['volatile.base_image'] };
   const bodyWith = (more: object): object => ({ ...put, source: { ...common, ...more } });
   if (await copiesByItself(copying, instance.location)) {
