@@ -40,6 +40,7 @@ export function RestoreBackup(props: BackupProps): ReactNode {
       <p className="muted">
         Creates a new {isVolume ? 'volume' : 'stopped instance'} in the project {project} from the backup of {backupTitle(backup)}. Nothing
         is replaced.
+        {backup.volumes?.length ? ` The backup also holds ${backup.volumes.map((one) => `${one.pool}/${one.name}`).join(', ')}.` : ''}
         {backup.left_out?.length ? ` The backup does not hold ${backup.left_out.join(', ')}.` : ''}
       </p>
       <TextField label="Name" value={name} onChange={setName} required autoFocus />

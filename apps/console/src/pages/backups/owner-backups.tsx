@@ -20,6 +20,7 @@ import { RunDrill } from './drill.js';
 import { JobStatus } from './jobs.js';
 import { keepName, ScheduleDialog } from './schedule-dialog.js';
 import { isInstance } from './scheduled.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 
 type BackedUp = Omit<BackupOwner, 'canEdit' | 'canManageBackups'>;
 
@@ -63,6 +64,7 @@ function Shown({ owner, repositories }: { readonly owner: BackupOwner; readonly 
     (one) => isInstance(owner) && one.type === 'drill' && one.name === name && one.repository === repository,
   );
   const mayDrill = useMay()('project', 'can_create_instances') && isInstance(owner);
+  const followsInstance = isTrue(config['dependent'] ?? '') && !config['backups.schedule'];
   const scheduleActions = (
     <>
       <ManualLink page="protection/backups#schedules" />
@@ -105,8 +107,8 @@ function Shown({ owner, repositories }: { readonly owner: BackupOwner; readonly 
         <Facts
           facts={{
             Repository: scheduled && <Link to={repositoryPage(scheduled)}>{scheduled}</Link>,
-            Schedule: scheduleName(config['backups.schedule']),
-            Keep: keepName(config['backups.keep']),
+            Schedule: followsInstance ? 'With its instance' : scheduleName(config['backups.schedule']),
+            Keep: !followsInstance && keepName(config['backups.keep']),
             Status: job && <JobStatus job={job} />,
             'Last success': job && <Time value={job.succeeded_at} />,
             Next: job && <Time value={job.next_at} />,

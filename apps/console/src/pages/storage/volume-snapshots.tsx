@@ -16,6 +16,7 @@ import { PlanDialog } from '../../ui/plan-dialog.js';
 import { Table } from '../../ui/table.js';
 import { Badge, Time } from '../../ui/values.js';
 import { volumeCommand, type VolumeName, volumePlan, volumeUrl } from './storage.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 
 interface SnapshotsProps {
   readonly at: VolumeName;
@@ -26,10 +27,12 @@ interface SnapshotsProps {
 export function VolumeSnapshots({ at, volume, may }: SnapshotsProps): ReactNode {
   const snapshots = useApi<StorageVolumeSnapshot[]>(volumeUrl(at, '/snapshots', { recursion: 1 }));
   const schedule = volume.config['snapshots.schedule'];
+  const isDependent = isTrue(volume.config['dependent'] ?? '');
   const actions = (
     <>
       {schedule && <Badge tone="info">Scheduled: {schedule}</Badge>}
-      {may('storage_volume', 'can_manage_snapshots') && (
+      {isDependent && <span className="muted">Taken with those of its instance</span>}
+      {!isDependent && may('storage_volume', 'can_manage_snapshots') && (
         <Button icon={Camera} isSmall onClick={() => openDialog(<CreateSnapshot at={at} />)}>
           Take snapshot
         </Button>
