@@ -1,4 +1,5 @@
 import type { Envelope } from '@incus/api/values/envelope.js';
+import type { ObjectIds } from '@incus/api/values/object-ids.js';
 
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
 
@@ -16,6 +17,8 @@ export interface CallOptions {
 export interface Versioned<T> {
   readonly value: T;
   readonly etag: string;
+  /** Only if the client has asked for them. */
+  readonly ids?: ObjectIds | undefined;
 }
 
 export interface Reply<T> {

@@ -13,6 +13,8 @@ import { appendQuery } from './calls.js';
 import type { Transport, Upgraded } from './transport.js';
 import { isUpgraded } from './transport.js';
 import type { WebSocketConnection } from './websocket.js';
+import { WANT_IDS_HEADER } from '@incus/api/values/object-ids.js';
+import type { SeenObjects } from './seen-objects.js';
 
 export interface ClientOptions {
   readonly project?: string | undefined;
@@ -25,6 +27,10 @@ export interface ClientOptions {
   readonly onWarning?: ((text: string) => void) | undefined;
   /** Called whenever the server has accepted a request other than GET or HEAD. */
   readonly onWrite?: (() => void) | undefined;
+  /** A request about one of these objects fails if a different one has its name. */
+  readonly seen?: SeenObjects | undefined;
+  /** Whether the objects that are read now are added to `seen`. */
+  readonly isLooking?: (() => boolean) | undefined;
   /** Collects the body of an envelope. Set it to limit what a server that you do not trust can send. */
   readonly readEnvelope?: ((reply: IncomingMessage) => Promise<Buffer>) | undefined;
 }
@@ -99,6 +105,7 @@ export class IncusClient {
 
   async get<T>(url: string, options?: CallOptions): Promise<Versioned<T>> {
     const reply = await this.call<T>('GET', url, options);
+    this.options.seen?.add(reply.envelope.x_ids);
     return { value: reply.envelope.metadata, etag: reply.etag };
   }
 
@@ -215,7 +222,8 @@ export class IncusClient {
 
   private async send(method: string, url: string, options: CallOptions): Promise<IncomingMessage> {
     const { body } = options;
-    const headers: Record<string, string> = this.commonHeaders();
+    const headers: Record<string, string> = { ...this.commonHeaders(), ...this.options.seen?.headersFor(url, body) };
+    if (this.options.isLooking?.() === true) headers[WANT_IDS_HEADER] = '1';
     if (options.etag) headers['if-match'] = options.etag;
     let payload: string | Uint8Array | Readable | undefined;
     if (body instanceof Uint8Array || isStream(body)) {

@@ -2,6 +2,7 @@ import { keepPreviousData, QueryClient, useQuery, type UseQueryResult } from '@t
 import { ApiError, hasStatus } from '@incus/client/api-error.js';
 import type { Versioned } from '@incus/client/calls.js';
 import { client } from './client.js';
+import type { ObjectIds } from '@incus/api/values/object-ids.js';
 
 export const SERVER_KEY = ['server'] as const;
 const RETRIES = 2;
@@ -59,6 +60,9 @@ export const useApi = <T>(url: string | undefined, options: ReadOptions = {}): U
 /** The same with the ETag, for an object that will be written back. */
 export const useVersioned = <T>(url: string | undefined, options: ReadOptions = {}): UseQueryResult<Versioned<T>> =>
   useQuery(queryOf<T>(url, options));
+
+export const idsOnScreen = (): ObjectIds[] =>
+  queryClient.getQueriesData<Versioned<unknown>>({ queryKey: ['api'], type: 'active' }).flatMap(([, data]) => data?.ids ?? []);
 
 /** Reads again what is on the screen, and marks the rest as stale. */
 export function refreshQueries(cause: 'events' | 'actions'): Promise<void> {

@@ -17,6 +17,7 @@ import type { KeySource } from './config-keys.js';
 import { Diff } from './diff.js';
 import { isSame, merged } from './merge.js';
 import { type Draft, draftOf, yamlOf } from './yaml.js';
+import { dialogObjects } from '../api/dialog-objects.js';
 
 export interface ObjectEditorProps {
   /** Read with GET and written with PUT. Give the editor a `key` if this can change. */
@@ -43,9 +44,10 @@ const VIEWS = [
   { value: 'yaml', label: 'YAML' },
 ];
 
-const writableOf = ({ value, etag }: Versioned<Draft>, writable: readonly string[]): Versioned<Draft> => ({
+const writableOf = ({ value, etag, ids }: Versioned<Draft>, writable: readonly string[]): Versioned<Draft> => ({
   value: Object.fromEntries(writable.map((field) => [field, value[field]])),
   etag,
+  ids,
 });
 
 /** Edits an object as a form or as YAML, shows the diff before saving, and catches concurrent edits by the ETag. */
@@ -96,7 +98,7 @@ function Editor(props: ObjectEditorProps & { readonly current: Versioned<Draft> 
     });
   const review = (): void =>
     withDraft((parsed) =>
-      isSame(parsed, base.value) ? discard() : openDialog(<Review {...props} edit={{ base, draft: parsed }} onSaved={discard} />),
+      isSame(parsed, base.value) ? discard() : openDialog(<Review {...props} edit={{ base, draft: parsed }} onSaved={discard} />, base.ids),
     );
 
   const yaml = view === 'yaml' ? (text ?? yamlOf(draft)) : '';
@@ -166,7 +168,9 @@ function Review({
 }: ObjectEditorProps & { readonly edit: Edit; readonly onSaved: () => void }): ReactNode {
   const [{ base, draft }, setEdit] = useState(edit);
   const save = async (): Promise<void> => {
-    const read = async (): Promise<Versioned<Draft>> => writableOf(await client.get<Draft>(url), writable);
+    // The draft must not be merged into a different object of this name.
+    const headers = dialogObjects.get()?.headersFor(url);
+    const read = async (): Promise<Versioned<Draft>> => writableOf(await client.get<Draft>(url, { headers }), writable);
     const startOver = (theirs: Versioned<Draft>): never => {
       setEdit({ base: theirs, draft: merged(base.value, draft, theirs.value) });
       throw new Error(

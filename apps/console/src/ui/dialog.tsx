@@ -10,6 +10,10 @@ import { Button } from './button.js';
 import { EqualCommand } from './command.js';
 import { TextField } from './fields.js';
 import { Notice, Problem } from './notice.js';
+import type { ObjectIds } from '@incus/api/values/object-ids.js';
+import { SeenObjects } from '@incus/client/seen-objects.js';
+import { dialogObjects } from '../api/dialog-objects.js';
+import { idsOnScreen } from '../api/queries.js';
 
 const shown = new Cell<{ readonly id: number; readonly dialog: ReactElement; readonly scope: NavigationScope } | undefined>(undefined);
 let lastId = 0;
@@ -18,9 +22,21 @@ const DISCARD = 'Discard your changes?';
 /** Work often closes its own dialog as its last step, by opening a page or the next dialog. */
 const HAND_OVER_MS = 200;
 
-/** Shows a dialog instead of the current one: `openDialog(<RenameInstance … />)`. */
-export const openDialog = (dialog: ReactElement): void => shown.set({ id: ++lastId, dialog, scope: {} });
-export const closeDialog = (): void => shown.set(undefined);
+/**
+ * Shows a dialog instead of the current one: `openDialog(<RenameInstance … />)`. Its changes fail if a name has passed to a different object.
+ * @param earlier The objects of a draft that is older than the dialog.
+ */
+export function openDialog(dialog: ReactElement, earlier?: ObjectIds): void {
+  const seen = dialogObjects.get() ?? new SeenObjects();
+  for (const ids of [earlier, ...idsOnScreen()]) seen.add(ids);
+  dialogObjects.set(seen);
+  shown.set({ id: ++lastId, dialog, scope: {} });
+}
+
+export function closeDialog(): void {
+  dialogObjects.set(undefined);
+  shown.set(undefined);
+}
 
 export function DialogHost(): ReactNode {
   const current = useCell(shown);

@@ -17,6 +17,7 @@ import type { ObjectKind } from './objects/kind.js';
 import { locate } from './objects/kind.js';
 import { editVerb, getVerb, renameVerb, setVerb, showVerb, unsetVerb } from './objects/verbs.js';
 import { FILTER_HELP, filtered, remoteAndFilters } from './objects/filters.js';
+import { lookAt } from '../config/looking.js';
 
 const KIND: ObjectKind = {
   noun: 'project',
@@ -62,6 +63,7 @@ const remove = command({
     const { client, remote, names, url } = await locate(KIND, cli, args);
     const name = names[0]!;
     if (flags.force) {
+      await lookAt(client, url);
       print(`Remove ${name} and everything it contains (instances, images, volumes, networks, ...) (yes/no): `);
       if (readLine()?.toLowerCase() !== 'yes') throw new Error('User aborted delete operation');
       await client.requireExtension('projects_force_delete');

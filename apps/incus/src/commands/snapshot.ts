@@ -16,6 +16,7 @@ import { Progress } from '../output/progress.js';
 import { checkListFormat, printListing, yamlOf } from '../output/render.js';
 import { print } from '../output/stdio.js';
 import { yamlFromStdin } from './objects/create.js';
+import { lookAt } from '../config/looking.js';
 
 const snapshotUrl = (instance: string, snapshot: string): string => path`/1.0/instances/${instance}/snapshots/${snapshot}`;
 
@@ -70,6 +71,7 @@ const remove = command({
   async run({ cli, args, flags }) {
     const { client, name } = await cli.resource(args[0]!);
     if (flags.interactive) {
+      await lookAt(client, path`/1.0/instances/${name}/snapshots/${args[1]!}`);
       print(`Remove snapshot ${args[1]!} from ${name} (yes/no): `);
       if (readLine()?.toLowerCase() !== 'yes') throw new Error('User aborted delete operation');
     }

@@ -10,6 +10,7 @@ import { addressesToTry, firstAnswering } from './remote-addresses.js';
 import { RememberingTransport } from './remembered-reads.js';
 import { SlowAnswers } from './slow-answers.js';
 import { socketAddress } from './socket-address.js';
+import { SeenObjects } from '@incus/client/seen-objects.js';
 
 /** A certificate or key as PEM, however it was saved. Undefined if there is no such file. */
 async function readPem(path: string): Promise<string | undefined> {
@@ -29,6 +30,7 @@ function unixClient(config: ClientConfig, remote: Remote, project: string | unde
   const address = socketAddress(path);
   return new IncusClient(accepting(config, observed(config, new UnixTransport(address.path))), {
     ...CLIENT_OPTIONS,
+    seen: new SeenObjects(),
     project: project ?? address.project,
   });
 }
@@ -54,7 +56,7 @@ async function tlsClient(config: ClientConfig, name: string, remote: Remote, pro
   if (remote.authType === 'oidc') shown = await withLogin(config, name, transport);
   else if (remote.keepAlive > 0 && !remote.public && clientCertificate !== undefined)
     shown = await (await import('./keepalive.js')).keptAlive(config, name, remote, transport);
-  return new IncusClient(accepting(config, observed(config, shown)), { ...CLIENT_OPTIONS, project });
+  return new IncusClient(accepting(config, observed(config, shown)), { ...CLIENT_OPTIONS, seen: new SeenObjects(), project });
 }
 
 async function withLogin(config: ClientConfig, name: string, transport: Transport): Promise<Transport> {

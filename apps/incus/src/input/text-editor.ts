@@ -10,6 +10,7 @@ import { startFailure } from '../output/system-error.js';
 import { readLine } from './ask.js';
 import { findProgram } from './find-program.js';
 import { readStdin } from './key-values.js';
+import { looking } from '../config/looking.js';
 
 /** What to run, and whether a shell has to: on Windows editors are batch files, too, and have spaces in their paths. */
 interface EditorCall {
@@ -57,7 +58,7 @@ export function editBytes(text: string | Buffer): Buffer {
  */
 export async function edit(current: () => Promise<string>, apply: (text: string) => Promise<void>): Promise<void> {
   if (!isatty(0)) return apply(readStdin());
-  let edited = editBytes(await current());
+  let edited = editBytes(await looking(current));
   for (;;) {
     try {
       return await apply(decodeText(edited, 'the edited text'));

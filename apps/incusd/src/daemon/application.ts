@@ -93,6 +93,7 @@ export async function createApplication(base: Base): Promise<Application> {
     ...{ module, log, lifecycle, trust, upgrades, router, config, auditor, onAnswer, fullDisk, traffic, strangers },
     memberName: () => (thisMember.isClustered ? thisMember.name : undefined),
     credentials: logins,
+    store,
     repeated: new RepeatedRequests(store, thisMember, peers),
   });
   const routing = (request: never, response: never): void => {

@@ -1,3 +1,5 @@
+import type { ObjectIds } from './object-ids.js';
+
 /** Every reply but files and raw streams: seven keys, always all of them, always in this order. */
 export interface Envelope<T = unknown> {
   type: EnvelopeType;
@@ -9,6 +11,8 @@ export interface Envelope<T = unknown> {
   error_code: number;
   error: string;
   metadata: T;
+  /** Only for a GET with the header `X-Incus-Want-Ids`. */
+  x_ids?: ObjectIds;
 }
 
 export type EnvelopeType = 'sync' | 'async' | 'error';

@@ -24,6 +24,7 @@ import { readKeyPair } from '../../input/key-pair-files.js';
 import { join } from './join.js';
 import { FILTER_HELP, filtered, remoteAndFilters } from '../objects/filters.js';
 import { markOff, shutdown } from './shutdown.js';
+import { lookAt } from '../../config/looking.js';
 
 const USAGE = '[<remote>:]<member>';
 
@@ -145,6 +146,7 @@ const remove = command({
   async run({ cli, args, flags }) {
     const { client, name } = await cli.resource(args[0]!);
     if (flags.force && !flags.yes) {
+      await lookAt(client, memberUrl(name));
       print(`${FORCE_WARNING}Are you really sure you want to force removing ${name}? (yes/no): `);
       if (readLine()?.toLowerCase() !== 'yes') throw new Error('User aborted delete operation');
     }

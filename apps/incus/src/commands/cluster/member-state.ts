@@ -10,6 +10,7 @@ import { quoted } from '../../output/go-text.js';
 import { Progress } from '../../output/progress.js';
 import { memberUrl } from './member.js';
 import { printNotices } from './notices.js';
+import { lookAt } from '../../config/looking.js';
 
 const force = boolFlag('Force evacuation without user confirmation', 'f');
 
@@ -37,6 +38,7 @@ async function changeState(cli: Cli, argument: string, action: 'evacuate' | 'res
     throw new Error(`Failed to parse servers: ${messageOf(error)}`, { cause: error });
   });
   if (name === '') throw new Error('Missing cluster member name');
+  if (!forced) await lookAt(client, memberUrl(name));
   if (!forced && !askBool(`Are you sure you want to ${action} cluster member ${quoted(name)}? (yes/no) [default=no]: `, 'no')) return;
   const progress = Progress.timed(cli.quiet, `${action === 'restore' ? 'Restoring' : 'Evacuating'} cluster member`);
   let events: EventStream | undefined;

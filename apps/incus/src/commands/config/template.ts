@@ -11,6 +11,7 @@ import { editBytes } from '../../input/text-editor.js';
 import { byColumns } from '../../output/natural-sort.js';
 import { checkListFormat, printListing } from '../../output/render.js';
 import { printErrorLine, printLine, printRaw } from '../../output/stdio.js';
+import { lookAt } from '../../config/looking.js';
 
 const USAGE = '[<remote>:]<instance> <template>';
 
@@ -72,6 +73,7 @@ const edit = command({
       if (given.length === 0) throw new Error('The input is empty. Nothing was changed');
       return upload(located, args[1]!, given);
     }
+    await lookAt(located.client, located.url);
     let content = editBytes(await download(located, args[1]!));
     for (;;) {
       try {

@@ -9,6 +9,7 @@ import { editFile } from '../../input/text-editor.js';
 import { pullFiles } from './pull.js';
 import { pushFiles } from './push.js';
 import { type FilePlace, instancePlace } from './remote-files.js';
+import { lookAt } from '../../config/looking.js';
 
 export const edit = command({
   name: 'edit',
@@ -34,8 +35,12 @@ export async function editRemoteFile(cli: Cli, file: FilePlace): Promise<void> {
   const dir = mkdtempSync(join(tmpdir(), 'incus_file_edit_'));
   const local = join(dir, `edit${extname(file.path)}`);
   try {
+    const client = await cli.server(file.remote);
+    await lookAt(client, file.url);
     await pullFiles(cli, [file], local, { 'create-dirs': false, recursive: false });
     editFile(local);
+    // SFTP has no preconditions.
+    await lookAt(client, file.url);
     await push(local);
   } finally {
     rmSync(dir, { recursive: true, force: true });

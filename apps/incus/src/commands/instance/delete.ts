@@ -11,6 +11,7 @@ import { boolFlag } from '../../cli/flags.js';
 import { readLine } from '../../input/ask.js';
 import { quoted } from '../../output/go-text.js';
 import { print } from '../../output/stdio.js';
+import { looking } from '../../config/looking.js';
 
 export const remove = command({
   name: 'delete',
@@ -26,7 +27,7 @@ export const remove = command({
   async run({ cli, args, flags }) {
     const resources = await cli.resources(args);
     // All or nothing where it can be known: a misspelt name deletes none.
-    for (const resource of resources) await checkExists(resource);
+    for (const resource of resources) await (flags.interactive ? looking(() => checkExists(resource)) : checkExists(resource));
     for (const { client, name } of resources) {
       if (flags['dry-run']) {
         await printPlan(client, path`/1.0/instances/${name}`, { action: 'delete', force: flags.force });

@@ -101,10 +101,19 @@ export function checkAgainAtCommit(caller: Caller, asked: Asked, request: Incomi
   if (before !== undefined) admitted.set(caller.requestor, new AdmittedRequest(caller, asked, trust, { before, now }));
 }
 
+const preconditions = new WeakMap<EventLifecycleRequestor, () => void>();
+
+/** Repeats a precondition of the request wherever its rights are checked again. */
+export function requireAtCommit(requestor: EventLifecycleRequestor, check: () => void): void {
+  preconditions.set(requestor, check);
+}
+
 /**
  * For a transaction without an event, and for work that has waited and changes no row.
  * @throws Fault `forbidden` if the request of this requestor would be refused now, or writes to a project that is closed to it
  */
 export function requireRights(view: View, requestor: EventLifecycleRequestor, write?: Write): void {
   admitted.get(requestor)?.require(view, write);
+  const precondition = preconditions.get(requestor);
+  if (precondition !== undefined && !REPORTS.test(write?.action ?? '')) precondition();
 }

@@ -10,6 +10,7 @@ import type { MemberRequest } from '../member/member-client.js';
 import { nodeOfOperation } from '../member/operation-id.js';
 import type { Peers } from '../member/peers.js';
 import type { ThisMember } from '../member/this-member.js';
+import { IF_IDS_HEADER } from '@incus/api/values/object-ids.js';
 
 /** Counts the repetitions of a request, so that it cannot circle. */
 const REPEATS_HEADER = 'x-incus-repeats';
@@ -81,7 +82,12 @@ export class RepeatedRequests {
     // This member plans a copy again, and answers for a name that no instance has any more.
     const node = owner ?? this.peers.find(this.thisMember.id);
     if (node === undefined) throw error;
-    const passed = { 'if-match': headers['if-match'] ?? '', accept: headers.accept ?? '*/*', [REPEATS_HEADER]: String(repeats + 1) };
+    const passed = {
+      'if-match': headers['if-match'] ?? '',
+      [IF_IDS_HEADER]: String(headers[IF_IDS_HEADER] ?? ''),
+      accept: headers.accept ?? '*/*',
+      [REPEATS_HEADER]: String(repeats + 1),
+    };
     return { node, call: { method, path: url, body, headers: passed, timeoutMs: ANSWER_MS } };
   }
 }

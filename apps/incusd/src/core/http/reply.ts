@@ -36,7 +36,7 @@ export class SyncReply<Metadata = unknown> extends Reply {
   send(reply: FastifyReply): void {
     if (this.etagOf !== undefined) void reply.header('etag', `"${etagHash(this.etagOf)}"`);
     for (const [name, value] of Object.entries(this.headers)) void reply.header(name, value);
-    sendJson(reply, 200, syncEnvelope(this.metadata));
+    sendJson(reply, 200, { ...syncEnvelope(this.metadata), x_ids: reply.request.idsOf?.(this.metadata) });
   }
 }
 

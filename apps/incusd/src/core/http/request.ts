@@ -6,10 +6,13 @@ import type { z } from 'zod';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { requireBody } from './body.js';
 import type { Caller } from '../access/caller.js';
+import type { ObjectIds } from '@incus/api/values/object-ids.js';
 
 declare module 'fastify' {
   interface FastifyRequest {
     caller: Caller;
+    /** Set if the client wants the IDs of the objects in the reply. */
+    idsOf?: (metadata: unknown) => ObjectIds;
   }
   interface FastifyContextConfig {
     /** `stream`: the controller reads the body itself, of whatever size. Default: JSON of at most 8 MiB. */

@@ -34,6 +34,8 @@ import type { TrustStore } from '../access/trust.js';
 import { isInContract, unservedRoute } from './unserved.js';
 import type { Upgrades } from './upgrades.js';
 import type { Traffic } from './traffic.js';
+import type { Store } from '@incus/db/store/store.js';
+import { serveObjectIds } from './same-objects.js';
 
 /**
  * Lets controllers return a {@link Reply}, which writes envelope, status and headers itself, and answers for routes
@@ -84,6 +86,8 @@ export interface HttpOptions {
   readonly log: Log;
   readonly lifecycle: Lifecycle;
   readonly trust: TrustStore;
+  /** For the IDs of objects. */
+  readonly store?: Store;
   /** Recognizes callers without a certificate. */
   readonly credentials?: Credentials;
   /** Answers requests that forgot to ask for an upgrade. */
@@ -159,8 +163,13 @@ export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
     return passOn(options.router, node, request, reply);
   });
   fastify.addHook('onRequest', acceptStale);
-  const { onAnswer, auditor, fullDisk } = options;
+  const { onAnswer, auditor, fullDisk, store } = options;
   if (fullDisk !== undefined) fastify.addHook('preHandler', (request, reply, done) => fullDisk.serve(request, reply, done));
+  fastify.addHook('preHandler', (request, _reply, done) => {
+    const checked = store && serveObjectIds(store, request);
+    if (checked === undefined) done();
+    else checked.then(() => done(), done);
+  });
   // Fastify runs no `onResponse` for a client that has hung up, although its change was made.
   fastify.addHook('onSend', (request, reply, _payload, done) => {
     // Node takes the socket from a request whose body was given up.
