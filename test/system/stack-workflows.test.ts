@@ -82,6 +82,10 @@ test('moves, new instances and evacuations avoid a member whose port is taken', 
   expect(run('stack move blog --target m1').stderr).toContain('m1 already publishes tcp port 28432');
   ok('create base new-one -p default -p site');
   expect(placesOf('new')).toEqual(['STOPPED,m2']);
+  const config = { 'placement.label': 'wiki', 'placement.policy': 'together', 'placement.enforcement': 'required' };
+  ok('apply -f - --set compose.wiki', service('wiki-db', '', { config }) + service('wiki-web', '', { config, devices: { port } }));
+  expect(placesOf('wiki')).toEqual(['RUNNING,m2']);
+  ok('stack stop wiki');
   ok('cluster evacuate m3 --force');
   expect(placesOf('blog')).toEqual(['RUNNING,m2']);
   ok('create base new-two -p default -p site');

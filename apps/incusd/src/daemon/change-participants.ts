@@ -1,5 +1,4 @@
 import type { INestApplication } from '@nestjs/common';
-import { APPLY } from '../stacks/apply/apply.participant.js';
 import { BACKUPS } from '../protection/backups/backups.participant.js';
 import type { Participant } from '../core/changes/participant.js';
 import { instanceDevices } from '../instances/devices/devices.participant.js';
@@ -15,6 +14,8 @@ import { dependentVolumes } from '../storage/dependents/dependents.participant.j
 import { SNAPSHOTS } from '../storage/snapshots/snapshots.participant.js';
 import { HISTORY } from '../monitoring/usage-history/history.participant.js';
 import { GROUP_ROLES } from '../identity/groups/roles.participant.js';
+import { SETS } from '../projects/sets/sets.participant.js';
+import { NAMING_KEYS } from '../instances/update/naming-keys.participant.js';
 
 /** Every feature that keeps something about instances or custom volumes. Their locks are taken in this order. */
 export const changeParticipants = (nest: INestApplication): Participant[] => [
@@ -28,5 +29,6 @@ export const changeParticipants = (nest: INestApplication): Participant[] => [
   BACKUPS,
   GROUP_ROLES,
   HISTORY,
-  APPLY,
+  NAMING_KEYS,
+  SETS,
 ];

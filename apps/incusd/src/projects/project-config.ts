@@ -18,6 +18,7 @@ import {
 import type { ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
 import { compressionError } from '@incus/drivers/image/packing/image-pack.js';
 import { isMacPattern } from '@incus/api/values/mac-pattern.js';
+import { PROJECT_REFERENCES } from '@incus/api/projects/project-references.js';
 
 interface FeatureRules {
   /** Whether new projects have it unless they say otherwise. */
@@ -56,6 +57,7 @@ const LIMITS: Readonly<Record<string, Check>> = {
   'limits.database': optional(isSize),
   'limits.disk': optional(isSize),
   'limits.networks': optional(isUint32),
+  'limits.ports': optional(isUint32),
   'limits.snapshots': optional(isUint32),
 };
 
@@ -63,8 +65,6 @@ const RESTRICTIONS: Readonly<Record<string, Check>> = {
   'network.hwaddr_pattern': optional(isMacPattern),
   restricted: optional(isBool),
   'restricted.backups': blockOr(),
-  'restricted.backups.repositories': anything,
-  'restricted.cluster.groups': anything,
   'restricted.cluster.target': blockOr(),
   'restricted.containers.interception': optional(oneOf('allow', 'block', 'full')),
   'restricted.containers.nesting': blockOr(),
@@ -86,15 +86,10 @@ const RESTRICTIONS: Readonly<Record<string, Check>> = {
   'restricted.idmap.uid': anything,
   'restricted.idmap.gid': anything,
   'restricted.images.servers': optional(listOf(isServerName)),
-  'restricted.networks.access': anything,
-  'restricted.networks.integrations': anything,
   'restricted.networks.mesh.listeners': optional(listOf(isNetwork)),
   'restricted.networks.mesh.subnets': optional(listOf(isNetwork)),
-  'restricted.networks.uplinks': anything,
-  'restricted.networks.subnets': anything,
   'restricted.networks.zones': anything,
   'restricted.snapshots': blockOr(),
-  'restricted.storage-pools.access': anything,
 };
 
 export const PROJECT_CONFIG_CHECKS: Readonly<Record<string, Check>> = {
@@ -107,6 +102,7 @@ export const PROJECT_CONFIG_CHECKS: Readonly<Record<string, Check>> = {
   ...Object.fromEntries(Object.keys(FEATURES).map((feature) => [`features.${feature}`, optional(isBool)])),
   ...LIMITS,
   ...RESTRICTIONS,
+  ...PROJECT_REFERENCES,
 };
 
 /** What a new project has where the request says nothing. */

@@ -31,6 +31,7 @@ export const PROJECT_TEXTS: KeyTexts = {
   'limits.memory': ['Sum of `limits.memory` of all instances. Each instance then needs the key.', 'no limit'],
   'limits.networks': ['Number of networks.', 'no limit'],
   'limits.processes': ['Sum of `limits.processes` of all instances. Each instance then needs the key.', 'no limit'],
+  'limits.ports': ['Number of host ports that the `proxy` devices of its instances listen on.', 'no limit'],
   'limits.snapshots': ['Number of snapshots of instances and custom volumes.', 'no limit'],
   'limits.virtual-machines': ['Number of VMs.', 'no limit'],
 

@@ -95,6 +95,20 @@ describe('a stack', () => {
     expect(slice.store.readNow((view) => view.all('SELECT * FROM applied_sets'))).toEqual([]);
   });
 
+  test('keeps a renamed service and the keys that name it, and does not create it a second time', async () => {
+    const post = async (url: string, body: object): Promise<string> => slice.outcome(await slice.ask('POST', url, body));
+    const members = async (): Promise<string[]> => (await show()).services.map((one) => one.instance);
+    await slice.ok('POST', '/1.0/profiles', { name: 'beside', config: { 'oci.network': 'instance:db' } });
+    expect([await act('stop'), await post('/1.0/instances/db', { name: 'old' })]).toEqual(['', '']);
+    expect(await slice.ok('GET', '/1.0/profiles/beside')).toMatchObject({ config: { 'oci.network': 'instance:old' } });
+    expect(await post('/1.0/instances', { name: 'copy', source: { type: 'copy', source: 'old' } })).toBe('');
+    expect([await act('start'), await members()]).toEqual(['', ['old', 'web']]);
+    expect(await apply(shop('100'))).toContain('The instance db of the stack was renamed to old');
+    expect(await post('/1.0/instances', { name: 'db', source: { type: 'copy', source: 'old' } })).toBe('');
+    expect(await members()).toEqual(['db', 'web']);
+    expect([await slice.outcome(await slice.ask('DELETE', STACK)), await members()]).toEqual(['', []]);
+  });
+
   test('keeps what was set by hand, and removes what it had written itself', async () => {
     await slice.ok('PATCH', DATA, { config: { 'snapshots.schedule': '@daily' } });
     const devices = { data: { ...(await instance('db')).devices['data'], 'limits.read': '1MB' }, spare: { type: 'none' } };

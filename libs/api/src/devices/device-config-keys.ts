@@ -36,6 +36,7 @@ import {
 } from '../values/value-checks.js';
 import { byOwnRule, type Guard, guarded, type KeyRule, type KeyRules, onChange, safe } from '../values/key-rules.js';
 import { isHarmlessMountOption } from '../values/volume-guards.js';
+import { naming } from '../values/key-references.js';
 
 /** Checks by option; an option without one is unknown. The check sees the empty text when the option is not set.
  * Where the type of a device needs `restricted.devices.TYPE`, its options need nothing more. */
@@ -83,7 +84,7 @@ export const DISK_RULES: DeviceRules = {
   ...DISK_BURST_RULES,
   optional: safe(optional(isBool)),
   path: safe(pathInside),
-  pool: guarded(byOwnRule('restricted.storage-pools.access'), oneLine),
+  pool: guarded(byOwnRule('restricted.storage-pools.access'), naming(oneLine, { kind: 'pool' })),
   propagation: safe(propagation),
   'raw.mount.options': guarded(MOUNT_OPTIONS, oneLine, 'free-form'),
   readonly: safe(optional(isBool)),
@@ -138,10 +139,10 @@ const NIC_CHECKS = {
   mtu: safe(isMtu),
   name: safe(isInterfaceName),
   nested: safe(oneLine),
-  network: guarded(byOwnRule('restricted.networks.access'), oneLine),
-  parent: guarded(byOwnRule(ANY_NIC), oneLine),
+  network: guarded(byOwnRule('restricted.networks.access'), naming(oneLine, { kind: 'network' })),
+  parent: guarded(byOwnRule(ANY_NIC), naming(oneLine, { kind: 'interface' })),
   'queue.tx.length': safe(isUint32),
-  'security.acls': safe(oneLine),
+  'security.acls': safe(naming(oneLine, { kind: 'acl', list: true })),
   'security.acls.default.egress.action': safe(oneOf('allow', 'allow-stateless', 'drop', 'reject')),
   'security.acls.default.egress.logged': safe(isBool),
   'security.acls.default.ingress.action': safe(oneOf('allow', 'allow-stateless', 'drop', 'reject')),
@@ -364,7 +365,7 @@ export const INFINIBAND_RULES: DeviceRules = {
   hwaddr: safe(optional(infinibandMac)),
   mtu: safe(optional(isMtu)),
   name: safe(optional(isInterfaceName)),
-  parent: safe(required(oneLine)),
+  parent: safe(naming(required(oneLine), { kind: 'interface' })),
 };
 
 const guid: Check = (value) =>

@@ -122,3 +122,9 @@ export function requireFewProxyPorts(devices: Readonly<DevicesMap>, stored: Read
   requireAtMost('listen ports of proxy devices', all, LIST_LIMITS.proxyPorts, () => portsOf(stored).all);
   requireAtMost('NAT proxy ports that are mapped one by one', single, LIST_LIMITS.singlePorts, () => portsOf(stored).single);
 }
+
+/** The TCP or UDP ports that a device takes on the host, if any. */
+export function hostSideOf({ type, bind = '', listen = '' }: Readonly<Record<string, string>>) {
+  const side = type === 'proxy' && ['', 'host'].includes(bind) ? parseProxySide(listen) : '';
+  return typeof side === 'string' || side.protocol === 'unix' ? undefined : { ...side, protocol: side.protocol };
+}

@@ -36,6 +36,7 @@ import { OCI_NETWORK_RULES } from './oci-network.js';
 import { OCI_PROCESS_RULES } from './oci-process.js';
 import { EXIT_STATUS_KEY, RESTART_POLICY_KEY, restartPolicyError } from './restart-policy.js';
 import { byOwnRule, freeForm, guarded, type KeyRule, type KeyRules, ruleIn, safe, secret } from '../values/key-rules.js';
+import { naming } from '../values/key-references.js';
 import {
   INTERCEPTION,
   LOW_LEVEL,
@@ -203,9 +204,15 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'placement.policy': any(safe(optional(oneOf('spread', 'together'))), { isLive: true }),
   'placement.scope': any(safe(optional(oneOf('member', 'failure-domain'))), { isLive: true }),
   'placement.enforcement': any(safe(optional(oneOf('preferred', 'required'))), { isLive: true }),
-  'replication.members': any(guarded(byOwnRule('restricted.cluster.groups', 'restricted.cluster.target'), replicationMembersError), {
-    isLive: true,
-  }),
+  'replication.members': any(
+    guarded(
+      byOwnRule('restricted.cluster.groups', 'restricted.cluster.target'),
+      naming(replicationMembersError, { kind: 'member', list: true }, { kind: 'group', list: true, prefix: '@' }),
+    ),
+    {
+      isLive: true,
+    },
+  ),
   'replication.interval': any(safe(replicationIntervalError), { isLive: true }),
   'replication.max_age': any(safe(replicationMaxAgeError), { isLive: true }),
   'snapshots.schedule': any(safe(optional(schedule))),
@@ -216,9 +223,9 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'volatile.apply_template': any(safe(anything)),
   'volatile.base_image': any(safe(anything)),
   'volatile.cloud-init.instance-id': any(guarded(VOLATILE, optional(isUuid))),
-  'volatile.cluster.group': any(guarded(VOLATILE, anything)),
+  'volatile.cluster.group': any(guarded(VOLATILE, naming(anything, { kind: 'group' }))),
   'volatile.cpu.nodes': any(guarded(VOLATILE, optional(either(isCpuSet, oneOf('0', 'balanced'))))),
-  'volatile.evacuate.origin': any(guarded(VOLATILE, anything)),
+  'volatile.evacuate.origin': any(guarded(VOLATILE, naming(anything, { kind: 'member' }))),
   'volatile.last_state.power': any(safe(anything)),
   'volatile.last_state.ready': any(guarded(VOLATILE, isBool)),
   'volatile.rebalance.last_move': any(guarded(VOLATILE, optional(isInt64))),

@@ -4,6 +4,7 @@ import type { ConfigMap } from '../values/config-map.js';
 import { isTrue, listItems, quote } from '../values/go-text.js';
 import { guarded, type KeyRules, safe } from '../values/key-rules.js';
 import { type Check, isBool, listOf, optional } from '../values/value-checks.js';
+import { naming } from '../values/key-references.js';
 import { lowLevelUnless } from './instance-guards.js';
 
 /** In `oci.hosts`: the address at which the container reaches its host. */
@@ -59,6 +60,6 @@ export const OCI_NETWORK_RULES: KeyRules = {
   'oci.hosts': safe(optional(atMost(16_384, listOf(hostEntry)))),
   'oci.network': guarded(
     lowLevelUnless((value) => value !== 'host'),
-    optional(sharedNetwork),
+    naming(optional(sharedNetwork), { kind: 'instance', prefix: INSTANCE_PREFIX }),
   ),
 };

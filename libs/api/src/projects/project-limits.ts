@@ -6,6 +6,7 @@ import { parseInteger, quote } from '../values/go-text.js';
 import { cpuCount, parseCpuLimit } from '../instances/instance-limits.js';
 import type { ProjectStateResource } from './project.js';
 import { formatByteSizeIec, parseByteSize } from '../values/units.js';
+import { hostSideOf } from '../devices/proxy-device.js';
 
 /** An instance as its project counts it: configuration and devices as they are in effect, profiles included. */
 export interface CountedInstance {
@@ -49,6 +50,7 @@ export interface ProjectContents extends CountedObjects {
 
 /** Limits of what instances and volumes may use together. Each pool can have one of its own besides. */
 const SUMS = ['limits.cpu', 'limits.disk', 'limits.memory', 'limits.processes'] as const;
+const PORTS = 'limits.ports';
 const POOL_PREFIX = 'limits.disk.pool.';
 const UNLIMITED = -1;
 
@@ -63,7 +65,7 @@ export const poolOfLimit = (key: string): string | undefined => (key.startsWith(
 /** Limits of sums that are set. */
 const sumsOf = (config: ConfigMap): string[] =>
   Object.entries(config)
-    .filter(([key, value]) => value !== '' && (SUMS.some((sum) => sum === key) || poolOfLimit(key) !== undefined))
+    .filter(([key, value]) => value !== '' && (SUMS.some((sum) => sum === key) || key === PORTS || poolOfLimit(key) !== undefined))
     .map(([key]) => key)
     .sort();
 
@@ -102,6 +104,12 @@ interface Share {
 
 function sharesOf({ instances, volumes }: CountedObjects, key: string, project: string): Share[] {
   const ownerOf = (kind: string, name: string): string => `${kind} ${quote(name)} in project ${quote(project)}`;
+  if (key === PORTS)
+    return instances.flatMap(({ name, devices }) =>
+      Object.values(devices)
+        .flatMap((device) => hostSideOf(device)?.ports ?? [])
+        .map(({ first, last }) => ({ owner: ownerOf('instance', name), option: 'listen', value: String(last - first + 1) })),
+    );
   if (!key.startsWith('limits.disk'))
     return instances.map(({ name, config }) => ({ owner: ownerOf('instance', name), option: key, value: config[key] ?? '' }));
   const pool = poolOfLimit(key);
@@ -248,6 +256,7 @@ export function projectResources(contents: ProjectContents, networks: number): R
     ['instances', counted('limits.instances', contents.instances.length)],
     ['networks', counted('limits.networks', networks)],
     ...pools,
+    ...(config[PORTS] ? [['ports', summed(PORTS)] as const] : []),
     // Parts of `disk`. Clients show them like pools, whose names have no space.
     ...Object.entries(contents.files ?? {}).map(([kind, bytes]) => [`disk.stored ${kind}`, counted('limits.disk', bytes)] as const),
   ];

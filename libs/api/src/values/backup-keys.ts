@@ -4,6 +4,7 @@ import { quote } from './go-text.js';
 import { keepPolicyError } from './keep-policy.js';
 import { type Check, inRange, isBool, oneOf, optional } from './value-checks.js';
 import { byOwnRule, guarded, type KeyRules, safe } from './key-rules.js';
+import { naming } from './key-references.js';
 
 const ALIASES = ['@hourly', '@daily', '@midnight', '@weekly', '@monthly', '@annually', '@yearly', '@never'];
 
@@ -17,7 +18,7 @@ export const isRepositoryName: Check = (value) =>
 export const BACKUP_RULES = {
   'backups.keep': safe(keepPolicyError),
   'backups.quiesce': safe(optional(isBool)),
-  'backups.repository': guarded(byOwnRule('restricted.backups.repositories'), optional(isRepositoryName)),
+  'backups.repository': guarded(byOwnRule('restricted.backups.repositories'), naming(optional(isRepositoryName), { kind: 'repository' })),
   'backups.schedule': safe(isBackupSchedule),
 } as const satisfies KeyRules;
 

@@ -3,6 +3,7 @@
  * rules, so the compiler refuses a key that declares neither (decision 73).
  */
 import type { Check } from './value-checks.js';
+import type { NamingCheck } from './key-references.js';
 
 /** `free-form`: viewers see it, but support bundles leave it out. `secret`: hidden from viewers and in the plans of `incus apply` too. */
 export type Secrecy = 'plain' | 'free-form' | 'secret';
@@ -24,11 +25,11 @@ export interface Guard {
   readonly reason?: string;
 }
 
-export type KeyRule = Check & { readonly guard: Guard | undefined; readonly secrecy: Secrecy };
+export type KeyRule = NamingCheck & { readonly guard: Guard | undefined; readonly secrecy: Secrecy };
 export type KeyRules = Readonly<Record<string, KeyRule>>;
 
-const rule = (check: Check, guard: Guard | undefined, secrecy: Secrecy): KeyRule =>
-  Object.assign((value: string) => check(value), { guard, secrecy });
+const rule = (check: NamingCheck, guard: Guard | undefined, secrecy: Secrecy): KeyRule =>
+  Object.assign((value: string) => check(value), { guard, secrecy, references: check.references });
 
 /** No value reaches the host or other projects, and none is secret. */
 export const safe = (check: Check): KeyRule => rule(check, undefined, 'plain');

@@ -35,6 +35,7 @@ const STAYS = [
   'lease_exemptions',
   'mesh_backends',
   'projects_upgrade_names',
+  'renamed_services',
   'stack_revisions',
   'warnings',
   'workflows',

@@ -4,7 +4,6 @@ import { architectureOf } from '@incus/api/values/architecture.js';
 import type { ClusterMember, ClusterMemberPut } from '@incus/api/cluster/cluster.js';
 import { instanceNameError, requireName } from '@incus/api/values/names.js';
 import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
-import { renameOrigin } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
 import {
   findNode,
   getNode,
@@ -148,7 +147,6 @@ export class MembersService {
       const node = getNode(tx, name);
       if (findNode(tx, newName) !== undefined) throw new Fault('conflict', `A cluster member already exists with name "${newName}"`);
       renameNode(tx, node.id, newName);
-      renameOrigin(tx, name, newName);
       const context = { old_name: name };
       tx.emit(lifecycleEvent(caller, { action: 'cluster-member-renamed', path: ['cluster', 'members', newName], context }));
     });

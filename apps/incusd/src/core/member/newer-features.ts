@@ -150,6 +150,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('core.https_floating_address'), 24],
   [key('network.manage_firewalls'), 25],
   [key('limits.database'), 24],
+  [key('limits.ports'), 25],
   [key('limits.snapshots'), 24],
   [keysBelow('restricted.networks.mesh.'), 24],
   [key('core.login_expiry'), 20],

@@ -1,31 +1,19 @@
 /** What a form needs to know of a key. Whatever its check can tell is found by trying, so that the two cannot differ. */
 import type { KeyReference, MetadataConfigKey } from '@incus/api/server/metadata.js';
 import type { Check } from '@incus/api/values/value-checks.js';
+import type { NamingCheck } from '@incus/api/values/key-references.js';
 import { labelOf } from './key-labels.js';
 
 type KeyForm = Pick<MetadataConfigKey, 'x_choices' | 'x_format' | 'x_label' | 'x_reference' | 'x_unit'>;
 
 const NONSENSE = '?';
 
-const one = (kind: KeyReference['kind']): KeyReference => ({ kind, list: false });
-const many = (kind: KeyReference['kind']): KeyReference => ({ kind, list: true });
-
-export const REFERENCES: Readonly<Record<string, KeyReference>> = {
-  'backups.repository': one('repository'),
-  'dns.zone.forward': many('zone'),
-  'dns.zone.reverse.ipv4': one('zone'),
-  'dns.zone.reverse.ipv6': one('zone'),
-  network: one('network'),
-  parent: one('interface'),
-  pool: one('pool'),
-  'restricted.backups.repositories': many('repository'),
-  'restricted.cluster.groups': many('group'),
-  'restricted.networks.access': many('network'),
-  'restricted.networks.uplinks': many('network'),
-  'restricted.storage-pools.access': many('pool'),
-  'security.acls': many('acl'),
-  'volume.backups.repository': one('repository'),
-};
+/** A form offers objects only where the value is nothing but their names. */
+function offeredObjects({ references: [reference] = [] }: NamingCheck): KeyReference | undefined {
+  if (reference === undefined || reference.separator !== undefined) return undefined;
+  const { kind, list = false } = reference;
+  return kind === 'instance' || kind === 'integration' || kind === 'member' ? undefined : { kind, list };
+}
 
 /** Of keys whose check cannot tell. */
 export const UNITS: Readonly<Record<string, KeyForm['x_unit']>> = {
@@ -56,7 +44,7 @@ export function formOf(name: string, check: Check): KeyForm {
     x_choices: choices?.split(' ').filter(Boolean),
     x_format: TEXT.test(name) ? 'text' : takes('0 3 * * *', '@daily') ? 'schedule' : takes('1y 2H') && !takes('a b') ? 'expiry' : undefined,
     x_label: labelOf(name),
-    x_reference: REFERENCES[name],
+    x_reference: offeredObjects(check),
     x_unit: UNITS[name] ?? (takes('word') ? undefined : isOnlySize ? 'bytes' : takes('100Mbit') ? 'bits' : undefined),
   };
   return Object.fromEntries(Object.entries(form).filter(([, value]) => value !== undefined));

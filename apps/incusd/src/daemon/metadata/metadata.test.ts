@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { typeAccepted } from '@incus/api/values/key-text.js';
 import * as is from '@incus/api/values/value-checks.js';
 import { configurationMetadata } from './config-metadata.js';
-import { REFERENCES, UNITS } from './key-forms.js';
+import { UNITS } from './key-forms.js';
 import { LABELS } from './key-labels.js';
 
 const { configs } = configurationMetadata();
@@ -43,7 +43,7 @@ test('every key that people set has a label, and the tables of forms name only k
   const isExempt = (name: string): boolean => /\*|[A-Z]{4}|^volatile\.|^limits\.kernel\./.test(name);
   expect(described.filter(([name, key]) => key.x_label === undefined && !isExempt(name)).map(([name]) => name)).toEqual([]);
   const names = new Set(described.map(([name]) => name));
-  expect(Object.keys({ ...LABELS, ...REFERENCES, ...UNITS }).filter((name) => !names.has(name))).toEqual([]);
+  expect(Object.keys({ ...LABELS, ...UNITS }).filter((name) => !names.has(name))).toEqual([]);
 });
 
 test.each([

@@ -4,6 +4,7 @@ import { listPortClaims } from '@incus/db/repositories/instances/port-claims.js'
 import type { View } from '@incus/db/store/store.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { overlap, type PublishedPorts, publishedPorts } from '../devices/proxy/published-ports.js';
+import { membersWithAddresses } from '../devices/nic/nic-conflicts.js';
 
 /** NAT binds no port, so it keeps no instance from starting. */
 const boundPorts = (devices: DevicesMap): PublishedPorts[] => publishedPorts(devices).filter(({ options }) => !isTrue(options['nat']));
@@ -23,6 +24,12 @@ export function membersWithPorts(view: View, devices: DevicesMap, ownId?: number
   return reasons;
 }
 
-/** The members on which it could not start after a move. None for an instance that is to stay stopped. */
-export const portObstacles = (view: View, { id, config, expandedDevices }: InstanceRecord): Map<string, string> =>
-  membersWithPorts(view, config['volatile.last_state.power'] === 'RUNNING' ? expandedDevices : {}, id);
+const isMeantToRun = ({ config }: InstanceRecord): boolean => config['volatile.last_state.power'] === 'RUNNING';
+
+/** The members on which a port or an address of it is claimed. None for an instance that is to stay stopped. */
+export function portObstacles(view: View, instance: InstanceRecord): Map<string, string> {
+  if (!isMeantToRun(instance)) return new Map();
+  const reasons = membersWithPorts(view, instance.expandedDevices, instance.id);
+  for (const [member, address] of membersWithAddresses(view, instance, isMeantToRun)) reasons.set(member, `already has ${address}`);
+  return reasons;
+}

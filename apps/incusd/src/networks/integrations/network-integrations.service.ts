@@ -16,6 +16,7 @@ import { listNetworkPeers } from '@incus/db/repositories/networks/network-peers.
 import { findNetworkById, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import { getProject, type ProjectRecord } from '@incus/db/repositories/projects/projects.repository.js';
 import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
+import { followRename } from '@incus/db/repositories/core/followed-renames.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
 import { visibleConfig } from '../../core/access/secret-keys.js';
 import { networkEvent } from '../core/network-events.js';
@@ -75,6 +76,7 @@ export class NetworkIntegrationsService {
       const integration = getIntegration(tx, name);
       requireSameTransits(tx, integration, { ...integration, name: newName });
       await renameIntegration(tx, integration.id, newName);
+      followRename(tx, { kind: 'integration', before: name, after: newName });
       tx.emit(event(caller, 'network-integration-renamed', newName, { old_name: name }));
     });
   }

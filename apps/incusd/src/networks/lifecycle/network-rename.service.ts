@@ -7,7 +7,9 @@ import type { Store, View } from '@incus/db/store/store.js';
 import { hostInterfaceType } from '@incus/drivers/network/links/host-interfaces.js';
 import { hostNameOf } from '@incus/drivers/network/links/host-names.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
-import type { Caller } from '../../core/access/caller.js';
+import { followRename } from '@incus/db/repositories/core/followed-renames.js';
+import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { type Caller, DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { StoreOf } from '../../core/store.port.js';
 import { loadNetwork } from '../core/network-access.js';
@@ -53,6 +55,10 @@ export class NetworkRenameService {
           if (isNetworkUsed(tx, this.thisMember.name, now)) throw invalid('Network is currently in use');
           requireNotNamedByAcls(tx, now);
           await renameNetwork(tx, now.id, newName);
+          // A tenant's rename of its own network must not change what the administrator has granted.
+          const isMeant = (project: string, key: string): boolean =>
+            key !== 'restricted.networks.access' || effectiveProject(tx, project, 'networks') === DEFAULT_PROJECT;
+          if (now.project === DEFAULT_PROJECT) followRename(tx, { kind: 'network', before: name, after: newName, isMeant });
           const path = ['networks', newName];
           tx.emit(networkEvent(caller, { action: 'network-renamed', path, project: now.project, context: { old_name: name } }));
         });

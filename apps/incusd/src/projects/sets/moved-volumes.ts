@@ -1,11 +1,13 @@
-/** A volume keeps its mark when it is moved or renamed, and the disks of its services follow it. The file of the stack does not. */
+/** A volume keeps its mark when it is moved or renamed, and the disks of its services follow it. The files of its set do not. */
 import { invalid } from '@incus/base/fault.js';
-import { type ApplyObject, applyTitle } from '@incus/api/server/apply.js';
+import { APPLY_KEYS, type ApplyObject, applyTitle } from '@incus/api/server/apply.js';
 import { type Marked, markedObjects } from '@incus/db/repositories/projects/applied-objects.repository.js';
 import { findAppliedSet } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
+import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { markPrefix, objectUrl } from './object-names.js';
 import { objectsOfSets } from './set-objects.js';
 
@@ -17,14 +19,18 @@ export interface StackVolume extends Marked {
   readonly mayBeCopy: boolean;
 }
 
-/** The volumes that have the data of a stack, wherever they are now. A copy has the mark too, but counts only in place of its source. */
+/** The volumes that have the data of a set, wherever they are now. A copy has the mark too, but counts only in place of its source. */
 export function volumesOfStack(view: View, project: string, set: string): StackVolume[] {
   const prefix = markPrefix(project, set);
   const marked = markedObjects(view, 'volume', prefix);
   if (marked.length === 0) return [];
-  const volumes = marked
-    .filter((one) => one.project === effectiveProject(view, project, 'storage.volumes'))
-    .map((one) => ({ ...one, project, describedUrl: one.mark.slice(prefix.length) }));
+  const volumes = marked.flatMap((one) => {
+    const describedUrl = one.mark.slice(prefix.length);
+    // Documents can name other projects.
+    const through = new URLSearchParams(describedUrl.split('?')[1]).get('project') ?? DEFAULT_PROJECT;
+    const isReached = findProject(view, through) !== undefined && one.project === effectiveProject(view, through, 'storage.volumes');
+    return isReached && (through === project || !set.startsWith(STACK_SET_PREFIX)) ? [{ ...one, project: through, describedUrl }] : [];
+  });
   const present = new Set(volumes.map((one) => objectUrl(one)));
   const disks = objectsOfSets(view, prefix, ['instance']).flatMap(({ id }) => Object.values(findInstanceById(view, id)?.devices ?? {}));
   const written = findAppliedSet(view, project, set)?.written ?? {};
@@ -46,15 +52,16 @@ const nameIn = (url: string): string | undefined => url.split('/').at(-1);
  * @param others Those of {@link volumesOfStack} that the run does not describe.
  * @throws Fault `invalid` if one of them has its data
  */
-export function refuseEmptyTwin(wanted: ApplyObject, others: readonly StackVolume[]): void {
-  const twins = others.filter(({ name, describedUrl }) => name === wanted.name || describedUrl === objectUrl(wanted));
+export function refuseEmptyTwin(wanted: ApplyObject, others: readonly StackVolume[], { isStack }: { readonly isStack: boolean }): void {
+  // Documents name a volume with its pool, so there a different pool is a different volume.
+  const twins = others.filter(({ name, describedUrl }) => (isStack && name === wanted.name) || describedUrl === objectUrl(wanted));
   const twin = twins.find(({ mayBeCopy }) => !mayBeCopy) ?? twins[0];
   if (twin === undefined) return;
   const fields = [
     ...(twin.name === wanted.name ? [] : [`"name: ${twin.name}"`]),
-    ...(twin.pool === wanted.pool ? [] : [`"x-incus: {pool: ${twin.pool}}"`]),
+    ...(twin.pool === wanted.pool ? [] : [isStack ? `"x-incus: {pool: ${twin.pool}}"` : `"pool: ${twin.pool}"`]),
   ];
   throw invalid(
-    `It would be empty, because its data is in ${applyTitle(twin)}. Give the volume ${fields.join(' and ')} in the file, or move the data with "incus storage volume move". To begin with an empty volume, take the stack down and rename that one`,
+    `It would be empty, because its data is in ${applyTitle(twin)}. Give the volume ${fields.join(' and ')} in the file, or move the data with "incus storage volume move". To begin with an empty volume, ${isStack ? 'take the stack down and rename that one' : `unset ${APPLY_KEYS.set} on that one`}`,
   );
 }

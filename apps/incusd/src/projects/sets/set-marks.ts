@@ -8,6 +8,12 @@ const pathOf = (mark: string): string => urlOf(mark).split('?')[0] ?? '';
 /** `PROJECT/SET` */
 export const setOf = (mark: string): string => mark.slice(0, mark.lastIndexOf(' '));
 
+/** The name that the files of its set give an instance. */
+export const describedNameOf = ({ name, config }: { readonly name: string; readonly config: ConfigMap }): string =>
+  pathOf(config[APPLY_KEYS.set] ?? '')
+    .split('/')
+    .at(-1) || name;
+
 /** The marks on the object that `own` is for. Those that a copy has from its source do not count. */
 export const marksOn = (config: ConfigMap, own: string): string[] =>
   [config[APPLY_KEYS.set] ?? '', ...(config[APPLY_KEYS.shared] ?? '').split('\n')].filter((mark) => pathOf(mark) === pathOf(own));

@@ -2,6 +2,7 @@ import { APPLY_KINDS, type ApplyKind, type ApplyName } from '@incus/api/server/a
 import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
 import { type Marked, markedObjects } from '@incus/db/repositories/projects/applied-objects.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { isRenamedService } from '@incus/db/repositories/projects/renamed-services.repository.js';
 import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { markOf } from './object-names.js';
 import { setOf } from './set-marks.js';
@@ -15,7 +16,7 @@ export interface SetObject extends Marked {
 
 export const isStack = (set: string): boolean => set.startsWith(STACK_SET_PREFIX);
 
-/** The objects whose marks begin with `prefix`, users first. A copy or a renamed object has the mark of a different one, and is left out. */
+/** The objects whose marks begin with `prefix`, users first. Copies are left out, and renamed objects except the services of stacks. */
 export const objectsOfSets = (view: View, prefix: string, kinds: readonly ApplyKind[] = APPLY_KINDS): SetObject[] =>
   kinds
     .toReversed()
@@ -27,5 +28,7 @@ export const objectsOfSets = (view: View, prefix: string, kinds: readonly ApplyK
       const set = setOf(stored.mark);
       // A stack has nothing outside its project, where a tenant can give its objects any mark.
       const isStray = set.includes(`/${STACK_SET_PREFIX}`) && !set.startsWith(`${object.project}/`);
-      return stored.mark === markOf(`${set} `, object) && !isStray ? [{ ...object, set, stored }] : [];
+      const isMember =
+        stored.mark === markOf(`${set} `, object) || (stored.kind === 'instance' && isRenamedService(view, stored.id, stored.mark));
+      return isMember && !isStray ? [{ ...object, set, stored }] : [];
     });

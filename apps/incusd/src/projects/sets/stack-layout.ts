@@ -1,24 +1,37 @@
 import { invalid } from '@incus/base/fault.js';
-import type { ApplyObject } from '@incus/api/server/apply.js';
+import { APPLY_KEYS, type ApplyObject } from '@incus/api/server/apply.js';
 import { SERVICE_KEY } from '@incus/api/server/stack.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { objectsOfSets } from './set-objects.js';
+import { describedNameOf } from './set-marks.js';
+import { markOf } from './object-names.js';
 
 export interface NamedService {
   readonly name: string;
   readonly config: ConfigMap;
 }
 
-export const serviceNameOf = ({ name, config }: NamedService): string => config[SERVICE_KEY] ?? name;
+export const serviceNameOf = (service: NamedService): string => service.config[SERVICE_KEY] ?? describedNameOf(service);
 
 /** Named as its service, and on the default profile's network, as release 0.2.0 made them all. */
-export const isPlainService = (service: NamedService): boolean => serviceNameOf(service) === service.name;
+export const isPlainService = (service: NamedService): boolean => serviceNameOf(service) === describedNameOf(service);
 
 /** A client of 0.2.0 would start each service a second time, under its plain name and on the same volumes. @throws Fault `invalid` */
 export function requireSameLayout(view: View, prefix: string, objects: readonly ApplyObject[]): void {
   if (!objects.some((one) => one.kind === 'instance' && isPlainService(one))) return;
   const services = objectsOfSets(view, prefix, ['instance']).flatMap(({ id }) => findInstanceById(view, id) ?? []);
   if (!services.every(isPlainService)) throw invalid('This stack was created by a newer client. Upgrade yours to 0.3.0 or later');
+}
+
+/** A second instance of a service would write to the same volumes. @throws Fault `invalid` */
+export function refuseSecondService(view: View, prefix: string, objects: readonly ApplyObject[]): void {
+  for (const { name, mark } of objectsOfSets(view, prefix, ['instance'])) {
+    const twin = objects.find((one) => one.name !== name && markOf(prefix, one) === mark);
+    if (twin === undefined) continue;
+    throw invalid(
+      `Nothing was changed. The instance ${twin.name} of the stack was renamed to ${name}. Rename it back, or take it out of the stack with "incus config unset ${name} ${APPLY_KEYS.set}"`,
+    );
+  }
 }

@@ -3,9 +3,10 @@ import { APPLY_KEYS, type ApplyObject, bareObject } from '@incus/api/server/appl
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Written } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { isRenamedService } from '@incus/db/repositories/projects/renamed-services.repository.js';
 import { markOf, markPrefix, objectUrl } from './object-names.js';
 import { orderOf } from './ordering.js';
-import { setOf } from './set-marks.js';
+import { describedNameOf, setOf } from './set-marks.js';
 import { isStack, objectsOfSets } from './set-objects.js';
 import { presumedWritten } from './written-keys.js';
 
@@ -22,20 +23,22 @@ export function servicesOf(view: View, project: string, set: string, records: Re
   const instances = objectsOfSets(view, markPrefix(project, set), ['instance'])
     .flatMap(({ id }) => findInstanceById(view, id) ?? [])
     .sort((a, b) => priorityOf(b) - priorityOf(a) || a.id - b.id);
-  const exists = (name: string): boolean => instances.some((one) => one.name === name);
+  const presentNames = (name: string): string[] => instances.filter((one) => describedNameOf(one) === name).map((one) => one.name);
   const services = new Map(
     instances.map((instance): [ApplyObject, InstanceRecord] => {
       const bare = { ...bareObject('instance', instance.name), project };
-      const written = records[objectUrl(bare)] ?? presumedWritten(instance, false);
+      const written = records[objectUrl({ ...bare, name: describedNameOf(instance) })] ?? presumedWritten(instance, false);
       const [source, image = ''] = [recordedSource(instance.config), instance.config[APPLY_KEYS.image]];
       const object: ApplyObject = {
         ...bare,
         config: Object.fromEntries(Object.entries(instance.config).filter(([key]) => written.config.includes(key))),
         ...{ devices: instance.devices, ephemeral: instance.ephemeral, restart: true, state: written.runsOnce ? 'once' : 'running' },
         ...(source && image ? { image, source: { ...source, type: 'image', mode: 'pull', allow_inconsistent: false } } : {}),
-        depends_on: (written.depends_on ?? []).filter(exists),
-        waits_for: Object.fromEntries(Object.entries(written.waits_for ?? {}).filter(([name]) => exists(name))),
-        restarts_with: (written.restarts_with ?? []).filter(exists),
+        depends_on: (written.depends_on ?? []).flatMap(presentNames),
+        waits_for: Object.fromEntries(
+          Object.entries(written.waits_for ?? {}).flatMap(([name, condition]) => presentNames(name).map((now) => [now, condition])),
+        ),
+        restarts_with: (written.restarts_with ?? []).flatMap(presentNames),
       };
       return [object, instance];
     }),
@@ -47,8 +50,10 @@ export function servicesOf(view: View, project: string, set: string, records: Re
 }
 
 /** The set of the stack that an instance belongs to, such as `compose.shop`. */
-export function stackSetOf({ project, name, config }: Pick<InstanceRecord, 'project' | 'name' | 'config'>): string | undefined {
+export function stackSetOf(view: View, { id, project, name, config }: InstanceRecord): string | undefined {
   const mark = config[APPLY_KEYS.set] ?? '';
   const set = setOf(mark).slice(project.length + 1);
-  return isStack(set) && mark === markOf(markPrefix(project, set), { ...bareObject('instance', name), project }) ? set : undefined;
+  if (!isStack(set) || !mark.startsWith(markPrefix(project, set))) return undefined;
+  const hasOwnName = mark === markOf(markPrefix(project, set), { ...bareObject('instance', name), project });
+  return hasOwnName || isRenamedService(view, id, mark) ? set : undefined;
 }

@@ -42,7 +42,7 @@ export function mountsOf(view: View, instance: InstanceRecord): Mount[] {
 
 /** The services of its stack, or the instance alone. */
 export function stackOf(view: View, instance: InstanceRecord): InstanceRecord[] {
-  const set = stackSetOf(instance);
+  const set = stackSetOf(view, instance);
   if (set === undefined) return [instance];
   return servicesOf(view, instance.project, set, findAppliedSet(view, instance.project, set)?.written ?? {}).map((one) => one.instance);
 }

@@ -31,7 +31,7 @@ import { isStack, objectsOfSets } from '../../projects/sets/set-objects.js';
 import { presumedWritten, withForeign, writtenByEither } from '../../projects/sets/written-keys.js';
 import { type Kinds, KindsOf } from './kinds/kinds.js';
 import { ImageVolumes } from './kinds/image-volumes.js';
-import { requireSameLayout } from '../../projects/sets/stack-layout.js';
+import { refuseSecondService, requireSameLayout } from '../../projects/sets/stack-layout.js';
 import { PlannedTraffic } from './planned-traffic.js';
 import { refuseEmptyTwin, type StackVolume, volumesOfStack } from '../../projects/sets/moved-volumes.js';
 import { createProtected, noteAdditions } from './core/manual-settings.js';
@@ -49,7 +49,6 @@ interface Owner {
   readonly written: Readonly<Record<string, Written>> | undefined;
   /** It also removes what others have added, except the keys that protect data. */
   readonly ownsAdditions: boolean;
-  /** Empty unless the set is a stack. */
   readonly volumes: readonly StackVolume[];
   /** The links of the objects in the files. */
   readonly described: ReadonlySet<string>;
@@ -71,7 +70,11 @@ export class ApplyPlanner {
   /** @throws Fault `invalid` for a malformed request. What is wrong with single objects is in the plan */
   async plan(caller: Caller, post: ApplyPost, facts: RunFacts = {}): Promise<{ plan: ApplyPlan; objects: readonly ApplyObject[] }> {
     const given = givenObjects(post, caller.project);
-    await this.store.read((view) => isStack(post.set) && requireSameLayout(view, markPrefix(caller.project, post.set), given));
+    await this.store.read((view) => {
+      if (!isStack(post.set)) return;
+      requireSameLayout(view, markPrefix(caller.project, post.set), given);
+      refuseSecondService(view, markPrefix(caller.project, post.set), given);
+    });
     const order = orderOf(isStack(post.set) ? await this.imageVolumes.add(caller, post.set, given, facts.pulled) : given);
     return { plan: await this.bestPlan(caller, post, order, facts), objects: order.objects };
   }
@@ -97,7 +100,7 @@ export class ApplyPlanner {
     facts: RunFacts,
     deleting: 'first' | 'last',
   ): Promise<ApplyPlan> {
-    const scene = new Scene(this.store, caller, attachers, { ...facts, isStack: isStack(post.set) });
+    const scene = new Scene(this.store, caller, attachers, { ...facts, isStack: isStack(post.set), objects });
     const prefix = markPrefix(caller.project, post.set);
     try {
       const ownsAdditions = post.merge_is_default === true && globalConfigNow(this.store).bool('apply.exact');
@@ -106,7 +109,7 @@ export class ApplyPlanner {
       const leftOver = (post.prune ? this.leftOver(scene, prefix, objects) : []).filter((one) => !this.leaveToOthers(scene, one, prefix));
       for (const one of leftOver) scene.pruned.set(markOf(prefix, one), one);
       const removals = leftOver.map((one): Task => [one, () => this.removal(scene, one, projects)]);
-      const volumes = isStack(post.set) ? scene.read((view) => volumesOfStack(view, caller.project, post.set)) : [];
+      const volumes = scene.read((view) => volumesOfStack(view, caller.project, post.set));
       const described = new Set(objects.map((one) => objectUrl(one)));
       const owner = { prefix, written, ownsAdditions, described, volumes };
       const others = objects.map((one): Task => [one, () => this.change(scene, one, owner, circles.get(one))]);
@@ -140,7 +143,7 @@ export class ApplyPlanner {
     if (found === undefined) {
       scene.demand(wanted, 'POST', collectionUrl(wanted));
       const others = volumes.filter((one) => !described.has(objectUrl(one)));
-      if (wanted.kind === 'volume') refuseEmptyTwin(wanted, others);
+      if (wanted.kind === 'volume') refuseEmptyTwin(wanted, others, scene.facts);
       const config = { ...settingsOf(wanted.config), [APPLY_KEYS.set]: mark };
       return allowed(
         scene,

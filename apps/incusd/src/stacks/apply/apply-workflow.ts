@@ -98,7 +98,7 @@ export class ApplyWorkflow {
     await this.updates.clearAway(run, held);
     const order = await request.order(held);
     const { post, facts } = order;
-    const volumes = isStack(post.set) ? this.store.readNow((view) => volumesOfStack(view, run.caller.project, post.set)) : [];
+    const volumes = this.store.readNow((view) => volumesOfStack(view, run.caller.project, post.set));
     const first = await this.planner.pullAndPlan(run, post, facts);
     const scope = isStack(post.set) ? this.store.readNow((view) => updateScope(view, run.caller, post.set, first.plan)) : undefined;
     const hasCheckpoint = scope !== undefined && scope.obstacle === undefined;

@@ -14,6 +14,7 @@ import type { Run } from '../../projects/sets/stack-operations.js';
 import type { StackVolume } from '../../projects/sets/moved-volumes.js';
 import { servicesIn } from './updates/checkpoint-objects.js';
 import { serviceNameOf } from '../../projects/sets/stack-layout.js';
+import { describedNameOf } from '../../projects/sets/set-marks.js';
 
 /** Records what a set has written on its objects. */
 @Injectable()
@@ -37,8 +38,9 @@ export class SetRecords {
   keepProtection(held: HeldSet): Promise<void> {
     const { written } = held.record;
     const records = servicesIn(this.store, held).map(({ object, instance }) => {
-      const had = written[objectUrl(object)] ?? presumedWritten(instance, true);
-      return [objectUrl(object), { ...had, protection: protectionOf(instance, had) }] as const;
+      const url = objectUrl({ ...object, name: describedNameOf(instance) });
+      const had = written[url] ?? presumedWritten(instance, true);
+      return [url, { ...had, protection: protectionOf(instance, had) }] as const;
     });
     return this.save(held, { ...written, ...Object.fromEntries(records) });
   }

@@ -3,7 +3,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../../store/store.js';
 import { configJson, parseConfig, replaceConfig } from '../core/config-rows.js';
 import { refuseWitness } from './witnesses.js';
-import { renameInReplication } from '../replication/replication-names.js';
+import { followRename } from '../core/followed-renames.js';
 
 export interface ClusterGroupRecord {
   readonly id: number;
@@ -73,12 +73,7 @@ export function updateClusterGroup(tx: Tx, id: number, content: ClusterGroupCont
 /** Instances that were placed in the group stay in it. */
 export function renameClusterGroup(tx: Tx, id: number, name: string): void {
   const before = tx.get<{ name: string }>('SELECT name FROM cluster_groups WHERE id = ?', id)?.name ?? name;
-  renameInReplication(tx, `@${before}`, `@${name}`);
-  tx.run(
-    "UPDATE instances_config SET value = ? WHERE key = 'volatile.cluster.group' AND value = (SELECT name FROM cluster_groups WHERE id = ?)",
-    name,
-    id,
-  );
+  followRename(tx, { kind: 'group', before, after: name });
   tx.run('UPDATE cluster_groups SET name = ? WHERE id = ?', name, id);
 }
 

@@ -38,6 +38,6 @@ export function clearOrigin(tx: Tx, instanceId: number, nodeId: number): void {
   tx.run(sql, instanceId, ORIGIN_KEY, nodeId);
 }
 
-/** Snapshots keep the old name: the restore of a snapshot never takes the origin from it. */
+/** For a member that takes the place of a lost one. */
 export const renameOrigin = (tx: Tx, name: string, newName: string): void =>
   void tx.run('UPDATE instances_config SET value = ? WHERE key = ? AND value = ?', newName, ORIGIN_KEY, name);

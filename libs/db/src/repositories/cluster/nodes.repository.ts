@@ -5,10 +5,10 @@ import { remembered } from '../../store/remembered.js';
 import type { Tx, View } from '../../store/store.js';
 import { isWitness, refuseWitness, WITNESS_ROLE_NUMBER } from './witnesses.js';
 import { replicasOn } from '../replication/replicas.repository.js';
-import { renameInReplication } from '../replication/replication-names.js';
 import { IS_SHARED } from '../storage/storage-volume-rows.js';
 import { listBuckets } from '../storage/storage-bucket-rows.js';
 import { keepLastingWarnings } from '../server/warnings.repository.js';
+import { followRename } from '../core/followed-renames.js';
 
 /** Numbers in the `state` column, as Incus has them. A pending member is joining: nobody is shown it yet. */
 export const NODE_STATES = { created: 0, pending: 1, evacuated: 2, evacuating: 3, restoring: 4 } as const;
@@ -204,7 +204,7 @@ export function deleteNode(tx: Tx, id: number): void {
 }
 
 export function renameNode(tx: Tx, id: number, name: string): void {
-  renameInReplication(tx, findNodeById(tx, id)?.name ?? name, name);
+  followRename(tx, { kind: 'member', before: findNodeById(tx, id)?.name ?? name, after: name });
   tx.run('UPDATE nodes SET name = ? WHERE id = ?', name, id);
   tx.run(
     'UPDATE certificates SET name = ? WHERE type = ? AND fingerprint IN (SELECT fingerprint FROM nodes_identities WHERE node_id = ?)',

@@ -9,6 +9,7 @@ import { bgpPeerRule, checkBgpPeers } from '../config/bgp-peers.js';
 import { parseCidr } from '../addresses/ip-address.js';
 import { configurationText, externalInterfaces, parseRange, tunnelPort, type IpRange } from '../config/network-rules.js';
 import { admin, byOwnRule, type Guard, guarded, type KeyRules, NEVER } from '@incus/api/values/key-rules.js';
+import { naming } from '@incus/api/values/key-references.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -34,9 +35,9 @@ export const BRIDGE_RULES: KeyRules = {
   'dns.mode': admin(is.optional(is.oneOf('dynamic', 'managed', 'none'))),
   'dns.nameservers': admin(is.optional(is.listOf(is.isIp))),
   'dns.search': admin(is.oneLine),
-  'dns.zone.forward': guarded(ZONES, is.oneLine),
-  'dns.zone.reverse.ipv4': guarded(ZONES, is.oneLine),
-  'dns.zone.reverse.ipv6': guarded(ZONES, is.oneLine),
+  'dns.zone.forward': guarded(ZONES, naming(is.oneLine, { kind: 'zone', list: true })),
+  'dns.zone.reverse.ipv4': guarded(ZONES, naming(is.oneLine, { kind: 'zone' })),
+  'dns.zone.reverse.ipv6': guarded(ZONES, naming(is.oneLine, { kind: 'zone' })),
   'ipv4.address': admin(addressOrMode(is.isIpv4Cidr)),
   'ipv4.dhcp': admin(is.optional(is.isBool)),
   'ipv4.dhcp.expiry': admin(is.oneLine),
@@ -64,7 +65,7 @@ export const BRIDGE_RULES: KeyRules = {
   'ipv6.routes': admin(is.optional(is.listOf(is.isIpv6Network))),
   'ipv6.routing': admin(is.optional(is.isBool)),
   'raw.dnsmasq': admin(configurationText, 'free-form'),
-  'security.acls': admin(is.anything),
+  'security.acls': admin(naming(is.anything, { kind: 'acl', list: true })),
   'security.acls.default.egress.action': admin(is.optional(is.oneOf(...ACL_ACTIONS))),
   'security.acls.default.egress.logged': admin(is.optional(is.isBool)),
   'security.acls.default.ingress.action': admin(is.optional(is.oneOf(...ACL_ACTIONS))),

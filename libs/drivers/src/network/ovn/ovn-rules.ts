@@ -10,6 +10,7 @@ import { tunnelNames } from '../config/tunnels.js';
 import { tunnelInterface } from './ovn-tunnels.js';
 import { durationSeconds } from '@incus/api/values/durations.js';
 import { byOwnRule, guarded, type KeyRules, NEVER, safe } from '@incus/api/values/key-rules.js';
+import { naming } from '@incus/api/values/key-references.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -30,9 +31,9 @@ export const OVN_RULES: KeyRules = {
   'dns.mode': safe(is.optional(is.oneOf('managed', 'none'))),
   'dns.nameservers': safe(is.optional(is.listOf(is.isIp))),
   'dns.search': safe(is.oneLine),
-  'dns.zone.forward': guarded(ZONES, is.oneLine),
-  'dns.zone.reverse.ipv4': guarded(ZONES, is.oneLine),
-  'dns.zone.reverse.ipv6': guarded(ZONES, is.oneLine),
+  'dns.zone.forward': guarded(ZONES, naming(is.oneLine, { kind: 'zone', list: true })),
+  'dns.zone.reverse.ipv4': guarded(ZONES, naming(is.oneLine, { kind: 'zone' })),
+  'dns.zone.reverse.ipv6': guarded(ZONES, naming(is.oneLine, { kind: 'zone' })),
   'ipv4.address': safe(addressOrMode(is.isIpv4Cidr)),
   'ipv4.dhcp': safe(is.optional(is.isBool)),
   'ipv4.dhcp.expiry': safe(is.optional(duration)),
@@ -49,8 +50,8 @@ export const OVN_RULES: KeyRules = {
   'ipv6.nat': safe(is.optional(is.isBool)),
   'ipv6.nat.address': guarded(byOwnRule('restricted.networks.subnets'), is.optional(is.isIpv6)),
   'ipv6.ra': safe(is.optional(is.isBool)),
-  network: guarded(byOwnRule('restricted.networks.uplinks'), is.oneLine),
-  'security.acls': safe(is.anything),
+  network: guarded(byOwnRule('restricted.networks.uplinks'), naming(is.oneLine, { kind: 'network' })),
+  'security.acls': safe(naming(is.anything, { kind: 'acl', list: true })),
   'security.acls.default.egress.action': safe(is.optional(is.oneOf(...ACL_ACTIONS))),
   'security.acls.default.egress.logged': safe(is.optional(is.isBool)),
   'security.acls.default.ingress.action': safe(is.optional(is.oneOf(...ACL_ACTIONS))),

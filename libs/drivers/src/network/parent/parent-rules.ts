@@ -7,6 +7,7 @@ import { bgpPeerRule, checkBgpPeers } from '../config/bgp-peers.js';
 import { parseCidr } from '../addresses/ip-address.js';
 import { parseRange } from '../config/network-rules.js';
 import { admin, type KeyRules } from '@incus/api/values/key-rules.js';
+import { naming } from '@incus/api/values/key-references.js';
 
 type Config = Readonly<Record<string, string>>;
 
@@ -15,7 +16,7 @@ export type ParentNetworkType = 'physical' | 'macvlan' | 'sriov';
 
 const PARENT: KeyRules = {
   mtu: admin(is.optional(is.isMtu)),
-  parent: admin(is.required(is.isInterfaceName)),
+  parent: admin(naming(is.required(is.isInterfaceName), { kind: 'interface' })),
   vlan: admin(is.optional(is.isVlan)),
 };
 

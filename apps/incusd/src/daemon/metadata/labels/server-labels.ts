@@ -122,6 +122,7 @@ export const PROJECT_LABELS: Labels = {
   'limits.disk': 'Disk space',
   'limits.instances': 'Instances',
   'limits.networks': 'Networks',
+  'limits.ports': 'Published ports',
   'limits.snapshots': 'Snapshots',
   'limits.virtual-machines': 'VMs',
   restricted: 'Restricted',

@@ -43,6 +43,23 @@ export function refuseTakenAddresses(
   }
 }
 
+/** The other members on whose bridges a different instance has an address of this one, each with that address. */
+export function membersWithAddresses(
+  view: View,
+  instance: InstanceRecord,
+  isRival: (other: InstanceRecord) => boolean,
+): Map<string, string> {
+  const taken = new Map<string, string>();
+  for (const nic of bridgedNics(instance)) {
+    const addresses = [...addressesOf(instance, ...nic).keys()];
+    for (const { nodeId, location } of addresses.length === 0 ? [] : instancesWithAddresses(view, undefined, addresses)) {
+      const address = nodeId === instance.nodeId ? undefined : takenAddress(view, { ...instance, nodeId, location }, isRival, nic, []);
+      if (address !== undefined) taken.set(location, address);
+    }
+  }
+  return taken;
+}
+
 /** Refuses a static address that a mesh network has given to a different NIC or to a member, and a reserved MAC address. */
 function allocatedElsewhere(view: View, instance: InstanceRecord, [name, nic]: DeviceEntry): Error | undefined {
   const network = managed(view, instance, networkOf(view, instance.project, nic));

@@ -1,6 +1,6 @@
 /** The ports of the host that proxy devices take. */
 import { createHash } from 'node:crypto';
-import { parseProxySide } from '@incus/api/devices/proxy-device.js';
+import { hostSideOf } from '@incus/api/devices/proxy-device.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { conflict } from '@incus/base/fault.js';
@@ -25,9 +25,8 @@ const [FREE_FIRST, FREE_COUNT] = [32_768, 32_768];
 
 export const publishedPorts = (devices: Readonly<DevicesMap>): PublishedPorts[] =>
   Object.entries(devices).flatMap(([device, options]) => {
-    const isOnHost = options['type'] === 'proxy' && ['', 'host'].includes(options['bind'] ?? '');
-    const listen = isOnHost ? parseProxySide(options['listen'] ?? '') : '';
-    if (typeof listen === 'string' || listen.protocol === 'unix') return [];
+    const listen = hostSideOf(options);
+    if (listen === undefined) return [];
     const { protocol, host: address } = listen;
     return listen.ports.map((range) => ({ device, options, protocol, address, ...range }));
   });

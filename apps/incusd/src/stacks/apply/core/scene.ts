@@ -39,7 +39,7 @@ export class Scene {
     private readonly store: Store,
     private readonly caller: Caller,
     readonly attachers: ReadonlyMap<string, ApplyObject>,
-    readonly facts: RunFacts & { readonly isStack: boolean },
+    readonly facts: RunFacts & { readonly isStack: boolean; readonly objects: readonly ApplyObject[] },
   ) {}
 
   read<T>(work: (view: View) => T): T {

@@ -7,11 +7,13 @@ import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { insertStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import type { DevicesMap } from '@incus/api/values/config-map.js';
+import { blocks } from '@incus/api/projects/project-restrictions.js';
 import { demandReferences } from '../../../core/access/referenced-objects.js';
 import { clock } from '../../../core/clock.js';
 import { ConfigChecks } from '../../../instances/admission/config-checks.js';
 import { admit, layered } from '../../../instances/admission/instance-admission.js';
-import { rootDisk } from '../../../instances/core/device-selectors.js';
+import { devicesOfType, rootDisk } from '../../../instances/core/device-selectors.js';
 import { withImageDefaults } from '../../../instances/core/image-defaults.js';
 import { requestedProfiles } from '../../../instances/core/requested-profiles.js';
 import { noMemberFault, PlacementPlanner } from '../../../instances/placement/placement-planner.js';
@@ -21,8 +23,30 @@ import { type Outcome, posted } from '../core/kind.js';
 import { collectionUrl, withTarget } from '../../../projects/sets/object-names.js';
 import type { Scene } from '../core/scene.js';
 import { HostPaths } from '../../../instances/devices/host-paths.js';
+import { membersWithPorts } from '../../../instances/placement/taken-ports.js';
 import { InstanceImages } from './instance-images.js';
 import { startSteps } from './instance-steps.js';
+
+/** The proxies of the other new instances that must be on the same member. */
+function portsOfCompanions(scene: Scene, { project, name, config }: ApplyObject): DevicesMap {
+  const label = config['placement.policy'] === 'together' ? config['placement.label'] : undefined;
+  const companions = scene.facts.objects.filter(
+    (one) => label && one.config['placement.label'] === label && one.project === project && one.name !== name,
+  );
+  return Object.fromEntries(
+    companions
+      .filter((one) => scene.read((view) => findInstance(view, project, one.name)) === undefined)
+      .flatMap((one) => devicesOfType(one.devices, 'proxy').map(([device, options]) => [`${one.name}/${device}`, options])),
+  );
+}
+
+/** The creation itself knows only its own ports. @returns Empty if it may choose, or the caller may name no member. */
+function targetForCompanions(scene: Scene, wanted: ApplyObject, member: string): string {
+  return scene.read((view) => {
+    if (membersWithPorts(view, portsOfCompanions(scene, wanted)).size === 0) return '';
+    return blocks(getProject(view, wanted.project).config, 'restricted.cluster.target') ? '' : member;
+  });
+}
 
 /** Plans the creation of instances. */
 @Injectable()
@@ -42,7 +66,8 @@ export class NewInstances {
     if (!this.thisMember.isClustered) return this.thisMember.name;
     const { type, expanded, architectures } = await this.draft(scene, wanted);
     scene.read((view) => checkTarget(view, scene.callerOf(wanted), location));
-    const planned = { project, name, type, ...expanded, architectures, target: location };
+    const devices = { ...expanded.devices, ...portsOfCompanions(scene, wanted) };
+    const planned = { project, name, type, config: expanded.config, devices, architectures, target: location };
     const [placement] = await this.placement.on(await scene.rehearsal()).plan(scene.callerOf(wanted), [planned]);
     if (placement?.chosen === undefined) throw noMemberFault(placement ?? { chosen: undefined, refused: new Map() });
     return placement.chosen;
@@ -71,7 +96,7 @@ export class NewInstances {
     });
     const config = image === '' ? wanted.config : { ...wanted.config, [APPLY_KEYS.image]: image };
     const body = { name, type, description, ephemeral, config, devices, profiles, architecture: wanted.architecture };
-    const target = this.thisMember.isClustered ? wanted.location : '';
+    const target = this.thisMember.isClustered ? wanted.location || targetForCompanions(scene, wanted, member) : '';
     const { steps } = posted(wanted, { ...body, source: wanted.source ?? { type: 'none' } }, withTarget(collectionUrl(wanted), target));
     return {
       steps: [...steps, ...(wanted.state === 'running' || wanted.state === 'once' ? startSteps(wanted) : [])],

@@ -1,0 +1,40 @@
+import { APPLY_KEYS } from '@incus/api/server/apply.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { forgetRenamedService, keepRenamedService } from '@incus/db/repositories/projects/renamed-services.repository.js';
+import type { Tx } from '@incus/db/store/store.js';
+import type { Participant } from '../../core/changes/participant.js';
+import { describedNameOf } from './set-marks.js';
+import { stackSetOf } from './stack-services.js';
+
+function keep(tx: Tx, instance: InstanceRecord): void {
+  if (stackSetOf(tx, instance) === undefined) return;
+  keepRenamedService(tx, { id: instance.id, mark: instance.config[APPLY_KEYS.set] ?? '', name: describedNameOf(instance) });
+}
+
+function forget(tx: Tx, instance: InstanceRecord): void {
+  if (stackSetOf(tx, instance) !== undefined) forgetRenamedService(tx, instance.config[APPLY_KEYS.set] ?? '');
+}
+
+export const SETS: Participant = {
+  tables: ['renamed_services'],
+  instance: {
+    rename: {
+      follow: 'A service stays in its stack',
+      rows: async (tx, { object }) => keep(tx, object),
+    },
+    move: {
+      follow: 'A service stays in its stack, unless it leaves the project',
+      async rows(tx, { object, to }) {
+        if (to.project !== object.project) forget(tx, object);
+        else if (to.name !== object.name) keep(tx, object);
+      },
+    },
+    copy: { ignore: 'The copy has neither the name nor the ID of the service' },
+    restore: { ignore: 'The next apply compares the restored configuration with the files' },
+    delete: {
+      follow: 'The instance that it had replaced does not return to the stack',
+      rows: async (tx, { object }) => forget(tx, object),
+    },
+  },
+  volume: 'The disks of a set follow its volumes, and moved-volumes.ts finds them by these',
+};
