@@ -104,5 +104,6 @@ export const OWN: readonly string[] = [
   // `source` and `revision` of `/1.0/x-apply`, the revisions of stacks, and the keys `apply.*`.
   'x_stack_sources',
   // `restart` of a restore in place.
+  'x_stack_backups',
   'x_backup_restore_restart',
 ];

@@ -1,6 +1,6 @@
 import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
-import type { StackPost } from '@incus/api/server/stack.js';
-import { StackPostSchema } from '@incus/api/server/stack.schema.js';
+import type { StackPost, StacksPost } from '@incus/api/server/stack.js';
+import { StackPostSchema, StacksPostSchema } from '@incus/api/server/stack.schema.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import { type Caller, link } from '../core/access/caller.js';
@@ -10,6 +10,7 @@ import { CallerOf, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '
 import { StackActions } from './stack-actions.js';
 import { StacksService } from './stacks.service.js';
 import { StackSources } from './stack-sources.js';
+import { StackRestores } from './stack-restores.js';
 
 @Controller('1.0')
 export class StacksController {
@@ -17,11 +18,17 @@ export class StacksController {
     @Inject(StacksService) private readonly stacks: StacksService,
     @Inject(StackActions) private readonly actions: StackActions,
     @Inject(StackSources) private readonly sources: StackSources,
+    @Inject(StackRestores) private readonly restores: StackRestores,
   ) {}
 
   @Get('x-stacks')
   async list(@CallerOf caller: Caller, @ListQueryOf query: ListQuery): Promise<Reply> {
     return listReply(await this.stacks.list(caller), query, ({ project, name }) => link(project, 'x-stacks', name));
+  }
+
+  @Post('x-stacks')
+  async restore(@CallerOf caller: Caller, @Json(StacksPostSchema) post: StacksPost): Promise<Reply> {
+    return accepted(await this.restores.begin(caller, post));
   }
 
   @Get('x-stacks/:name')

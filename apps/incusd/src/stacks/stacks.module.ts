@@ -1,6 +1,7 @@
 import { Module } from '@nestjs/common';
 import { ApplyModule } from './apply/apply.module.js';
 import { EvacuationModule } from '../cluster/evacuation/evacuation.module.js';
+import { BackupRepositoriesModule } from '../protection/backups/backup-repositories.module.js';
 import { StackActions } from './stack-actions.js';
 import { StackMoves } from './stack-moves.js';
 import { StacksController } from './stacks.controller.js';
@@ -8,10 +9,11 @@ import { StacksService } from './stacks.service.js';
 import { StackPower } from './stack-power.js';
 import { RollbackWorkflow } from './rollback-workflow.js';
 import { StackSources } from './stack-sources.js';
+import { StackRestores } from './stack-restores.js';
 
 @Module({
-  imports: [ApplyModule, EvacuationModule],
+  imports: [ApplyModule, BackupRepositoriesModule, EvacuationModule],
   controllers: [StacksController],
-  providers: [StackActions, StackMoves, StackPower, RollbackWorkflow, StackSources, StacksService],
+  providers: [StackActions, StackMoves, StackPower, RollbackWorkflow, StackRestores, StackSources, StacksService],
 })
 export class StacksModule {}

@@ -42,7 +42,7 @@ export interface RestoreProtection {
   restorable_to: string | null;
   backup: string;
   problem: string;
-  /** The attached volumes of an instance that this backup does not hold, as `POOL/NAME`. */
+  /** The attached volumes of an instance that this backup does not hold, as `POOL/NAME`, and such host paths. */
   left_out: string[];
   overdue: boolean;
   /** The last recovery drill that passed, and the error of the last drill if that failed. */

@@ -97,3 +97,12 @@ export const hostPathsOf = (devices: DevicesMap): string[] =>
 /** The host path or the name of the host device that keeps a service on its member. */
 export const pinOf = (devices: DevicesMap): string | undefined =>
   hostPathsOf(devices)[0] ?? Object.keys(devices).find((name) => HOST_DEVICE.test(devices[name]?.['type'] ?? ''));
+
+/** `POST /1.0/x-stacks` creates a stack from a backup, with its services stopped. An operation. Extension `x_stack_backups`. */
+export interface StacksPost {
+  repository: string;
+  /** The ID of the backup of one of its services. */
+  backup: string;
+  /** For the root disks, and for the volumes whose pool is gone. Empty: as in the backup. */
+  pool: string;
+}

@@ -24,6 +24,9 @@ export const RepositoryBackupRestorePostSchema = struct<RepositoryBackupRestoreP
   profiles: nullableTexts,
   in_place: flag,
   restart: flag,
+  stack: flag,
+  dry_run: flag,
+  discard: flag,
 });
 export const BackupRepositoryVerifyPostSchema = struct<BackupRepositoryVerifyPost>({ restore: flag, name: text, repair: flag });
 export const BackupRepositoryUnlockPostSchema = struct<BackupRepositoryUnlockPost>({ all: flag });

@@ -70,8 +70,27 @@ export interface RepositoryBackup {
   set?: string;
   /** Of an instance: the volumes in its set. */
   volumes?: BackupVolume[];
-  /** Of an instance: the attached volumes that are not in its set, as `POOL/NAME`. */
+  /** Of an instance: the attached volumes that are not in its set, as `POOL/NAME`, and such host paths. */
   left_out?: string[];
+  /** Of the type `custom`: it holds this path of the host. This field and the next need the extension `x_stack_backups`. */
+  path?: string;
+  /** Of a service whose set holds its whole stack. */
+  stack?: BackupStack;
+}
+
+export interface BackupStack {
+  name: string;
+  /** The series of the service that the set was made for. */
+  series: string;
+  /** In the order in which they start. */
+  services: BackupService[];
+}
+
+export interface BackupService {
+  /** Of its instance. */
+  name: string;
+  /** The ID of its backup. Empty: the set lacks it. */
+  backup: string;
 }
 
 export interface BackupVolume {
@@ -83,6 +102,10 @@ export interface BackupVolume {
   dependent: boolean;
   /** The ID of its backup. Empty: that is gone or damaged, and the set is incomplete. */
   backup: string;
+  /** It is this path of the host, and no volume. */
+  path?: string;
+  /** That path is a single file. */
+  file?: boolean;
 }
 
 /** `PATCH /1.0/x-backup-repositories/{name}/backups/{id}`. An operation. */
@@ -121,6 +144,12 @@ export interface RepositoryBackupRestorePost {
   in_place?: boolean;
   /** With `in_place`: stops a running instance first, and starts it again. It needs the extension `x_backup_restore_restart`. */
   restart?: boolean;
+  /** With `in_place`: also restores the other services of its stack. This field and those below need the extension `x_stack_backups`. */
+  stack?: boolean;
+  /** With `in_place`: changes nothing. The operation ends with the lines of the `plan`. */
+  dry_run?: boolean;
+  /** With `in_place`: does not keep the present data. Otherwise the operation ends with a sentence that says where it is `kept`. */
+  discard?: boolean;
 }
 
 /** `GET /1.0/x-backup-repositories/{name}/backups/{id}/directory?path=/etc`, with the extension `x_backup_directories`. */

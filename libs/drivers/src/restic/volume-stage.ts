@@ -6,14 +6,18 @@ import type { Restic, ResticRun } from './restic.js';
 /** Every snapshot has these two at its top: the description in the format of Incus' backups, and the volume's directory. */
 export const INDEX_NAME = 'index.yaml';
 export const VOLUME_NAME = 'volume';
+/** A single file of the host is stored as a volume that has only this entry. */
+export const SINGLE_FILE_NAME = 'file';
 
 const SCRIPT = `set -e
 stage=$1 index=$2 volume=$3 options=$4 folders=$5; shift 5
 mount -t tmpfs -o mode=0700 stage "$stage"
 mkdir "$stage/${VOLUME_NAME}"
 cp -- "$index" "$stage/${INDEX_NAME}"
-mount --bind -- "$volume" "$stage/${VOLUME_NAME}"
-mount -o "remount,bind,nosymfollow,nodev,nosuid,noexec,$options" "$stage/${VOLUME_NAME}"
+target=$stage/${VOLUME_NAME}
+[ ! -f "$volume" ] || { target=$target/${SINGLE_FILE_NAME}; touch "$target"; }
+mount --bind -- "$volume" "$target"
+mount -o "remount,bind,nosymfollow,nodev,nosuid,noexec,$options" "$target"
 # Unmounting fails for what the host has already unmounted.
 [ -z "$folders" ] || findmnt --list --noheadings --output TARGET | grep -F -- "$folders" | tac |
   xargs -r -d '\\n' umount --lazy --quiet --internal-only --no-canonicalize -- || true

@@ -8,6 +8,7 @@ import { quoted } from '../../output/go-text.js';
 import type { Located } from '../objects/kind.js';
 import type { Subject } from './subject.js';
 import { isInPool, shortId, subjectText } from './subject.js';
+import { STACK_BACKUPS_EXTENSION } from './stacks.js';
 
 export const CHOICE_FLAGS = {
   at: textFlag('Use the latest backup at or before this time'),
@@ -29,6 +30,11 @@ export function checkChoice({ at, id }: Choice): void {
 
 /** Oldest first. Without a subject, all of the project. */
 export async function listBackups({ client, url }: Located, subject?: Subject, allProjects = false): Promise<RepositoryBackup[]> {
+  if (subject?.type === 'stack') {
+    await client.requireExtension(STACK_BACKUPS_EXTENSION);
+    const all = (await client.get<RepositoryBackup[]>(`${url}/backups`, { query: { type: 'instance' } })).value;
+    return all.filter(({ stack, series }) => stack?.name === subject.name && stack.series === series);
+  }
   const query = {
     recursion: 1,
     type: subject?.type,
@@ -80,7 +86,9 @@ export const isComplete = ({ volumes = [] }: RepositoryBackup): boolean => volum
 /** Those of the object that has the name now. Only if it has none, those of earlier ones, and last those of other servers. */
 function candidates(backups: readonly RepositoryBackup[], { type, name, pool }: Subject, project: string): readonly RepositoryBackup[] {
   if (type === 'server') return backups;
-  const present = backups.filter(({ owner }) => owner?.name === name && (isInPool(type) ? owner.pool === pool : owner.project === project));
+  const present = backups.filter(
+    ({ owner }) => type !== 'stack' && owner?.name === name && (isInPool(type) ? owner.pool === pool : owner.project === project),
+  );
   return [present, backups.filter(({ foreign }) => foreign !== true)].find((some) => some.length > 0) ?? backups;
 }
 

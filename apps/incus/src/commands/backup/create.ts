@@ -8,17 +8,20 @@ import { printLine } from '../../output/stdio.js';
 import { locate } from '../objects/kind.js';
 import { BUCKETS_EXTENSION, REPOSITORY } from './repository-kind.js';
 import { shortId, subjectOf, subjectText, volumeFlag, bucketFlag, isInPool } from './subject.js';
+import { serviceOfStack, stackFlag } from './stacks.js';
 
 export const create = command({
   name: 'create',
   usage: `${REPOSITORY.usage} [<instance>]`,
-  short: 'Back up an instance, a custom volume, a bucket or the server',
+  short: 'Back up an instance, a stack, a custom volume, a bucket or the server',
   example: `incus backup create offsite web
+incus backup create offsite --stack shop
 incus backup create offsite --volume default/data
 incus backup create offsite --bucket default/photos
 incus backup create offsite --server`,
   arity: [1, 2],
   flags: {
+    stack: stackFlag,
     volume: volumeFlag,
     bucket: bucketFlag,
     server: boolFlag('Back up the database, the certificates and the settings of the members'),
@@ -27,16 +30,20 @@ incus backup create offsite --server`,
   },
   async run({ cli, args, flags }) {
     const subject = subjectOf(args[1], flags);
-    if (subject === undefined) throw new Error('Name an instance, or use --volume, --bucket or --server');
+    if (subject === undefined) throw new Error('Name an instance, or use --stack, --volume, --bucket or --server');
     if (flags.target !== '' && !isInPool(subject.type)) throw new Error('--target can only be used with --volume or --bucket');
     const { client, url } = await locate(REPOSITORY, cli, args, flags.target);
     if (subject.type === 'bucket') await client.requireExtension(BUCKETS_EXTENSION);
-    const body: RepositoryBackupsPost = { ...subject, full: flags.full };
+    const named = subject.type === 'stack' ? { ...subject, type: 'instance', name: await serviceOfStack(client, subject.name) } : subject;
+    const body: RepositoryBackupsPost = { ...named, full: flags.full };
     const done = await runOperation(client, Progress.timed(cli.quiet, 'Backing up'), { method: 'POST', url: `${url}/backups`, body });
     if (cli.quiet) return;
     const backup = done.metadata?.['backup'] as RepositoryBackup;
-    printLine(
-      `Backup ${shortId(backup)} of ${subjectText(subject)} created: ${binarySize(backup.size)}, ${binarySize(backup.added)} added`,
-    );
+    const lacking = (backup.stack?.services ?? []).filter((one) => one.backup === '').map(({ name }) => name);
+    const leftOut = [...(backup.left_out ?? []).filter((name) => name.startsWith('/')), ...lacking];
+    // The sizes are those of one root disk.
+    const sizes = subject.type === 'stack' ? '' : `: ${binarySize(backup.size)}, ${binarySize(backup.added)} added`;
+    const partial = leftOut.length === 0 ? '' : `. It is partial, without ${leftOut.join(', ')}`;
+    printLine(`Backup ${shortId(backup)} of ${subjectText(subject)} created${sizes}${partial}`);
   },
 });

@@ -22,7 +22,7 @@ export const COLUMNS: Readonly<Record<string, Column<RepositoryBackup>>> = {
   s: { name: 'SIZE', show: (it) => binarySize(it.size) },
   a: { name: 'ADDED', show: (it) => binarySize(it.added) },
   L: { name: 'LOCATION', show: (it) => it.location },
-  v: { name: 'VOLUMES', show: (it) => (it.volumes ?? []).map(({ pool, name }) => `${pool}/${name}`).join('\n') },
+  v: { name: 'VOLUMES', show: (it) => (it.volumes ?? []).map(({ pool, name, path }) => path ?? `${pool}/${name}`).join('\n') },
   N: { name: 'NOTES', show: notesOf },
 };
 
@@ -31,6 +31,8 @@ function notesOf(backup: RepositoryBackup): string {
   const present = owner && nameText({ ...backup, ...owner });
   return [
     backup.protected === true && 'protected',
+    backup.path && `host path ${backup.path}`,
+    backup.stack && `stack ${backup.stack.name}`,
     !isComplete(backup) && 'incomplete',
     backup.foreign === true && 'of a different server',
     owner && owner.project !== backup.project

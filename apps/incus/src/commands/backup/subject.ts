@@ -4,7 +4,7 @@ import { quoted } from '../../output/go-text.js';
 
 /** What is backed up, in the fields of the API. */
 export interface Subject {
-  readonly type: 'instance' | 'custom' | 'bucket' | 'server';
+  readonly type: 'instance' | 'custom' | 'bucket' | 'server' | 'stack';
   readonly name: string;
   readonly pool: string;
 }
@@ -18,17 +18,19 @@ export const isInPool = (type: string): boolean => type === 'custom' || type ===
 /** Undefined if neither an instance nor a flag names one. */
 export function subjectOf(
   instance: string | undefined,
-  flags: { readonly volume: string; readonly bucket?: string; readonly server?: boolean },
+  flags: { readonly volume: string; readonly bucket?: string; readonly server?: boolean; readonly stack?: string },
 ): Subject | undefined {
   const named = [
     instance !== undefined && 'an instance',
     flags.volume !== '' && '--volume',
     flags.bucket && '--bucket',
     flags.server && '--server',
+    flags.stack && '--stack',
   ].filter(Boolean);
   if (named.length > 1) throw new Error(`Cannot use ${named.join(' and ')} together`);
   if (instance === '') throw new Error('Missing instance name');
   if (instance !== undefined) return { type: 'instance', name: instance, pool: '' };
+  if (flags.stack) return { type: 'stack', name: flags.stack, pool: '' };
   if (flags.server) return { type: 'server', name: '', pool: '' };
   const given = flags.bucket || flags.volume;
   if (given === '') return undefined;
@@ -40,7 +42,7 @@ export function subjectOf(
 
 export function subjectText({ type, name, pool }: Subject): string {
   if (type === 'server') return 'the server';
-  return isInPool(type) ? `${type === 'custom' ? 'volume' : type} ${quoted(`${pool}/${name}`)}` : `instance ${quoted(name)}`;
+  return isInPool(type) ? `${type === 'custom' ? 'volume' : type} ${quoted(`${pool}/${name}`)}` : `${type} ${quoted(name)}`;
 }
 
 /** As the commands take it: a volume or a bucket with its pool. */

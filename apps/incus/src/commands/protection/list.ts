@@ -15,6 +15,13 @@ function failoverText({ failover: { status, member } }: Protection): string {
   return member === '' ? status.toUpperCase() : `${status.toUpperCase()} (${member})`;
 }
 
+/** A volume that is left out has a row of its own. A host path has none. */
+function restorableText({ restores }: Protection): string {
+  const time = newest(restores.map((one) => one.restorable_to));
+  const isWhole = restores.some((one) => one.restorable_to !== null && !one.left_out.some((name) => name.startsWith('/')));
+  return time === '' ? 'NONE' : `${time}${isWhole ? '' : ' (PARTIAL)'}`;
+}
+
 const problemsOf = ({ repository, problem, left_out, overdue, drill_error }: RestoreProtection): string[] =>
   [
     problem,
@@ -32,7 +39,7 @@ const COLUMNS: Readonly<Record<string, Column<Protection>>> = {
   f: { name: 'FAILOVER', show: failoverText },
   l: { name: 'LOSES', show: (it) => ageText(it.failover.loses_seconds) },
   w: { name: 'WHY', show: (it) => it.failover.reason },
-  r: { name: 'RESTORABLE TO', show: (it) => newest(it.restores.map((one) => one.restorable_to)) || 'NONE' },
+  r: { name: 'RESTORABLE TO', show: restorableText },
   P: { name: 'PROVEN', show: (it) => newest(it.restores.map((one) => one.proven_at)) },
   F: { name: 'LAST FAILOVER', show: (it) => newest([it.failover.proven_at]) },
   E: {

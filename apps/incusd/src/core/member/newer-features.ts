@@ -304,6 +304,8 @@ export const NEWER_FEATURES = {
   manageFirewalls: 25,
   // The table `nodes_restarts`.
   announcedRestarts: 25,
+  // Release 0.3.0 ignores `dry_run` of a restore in place, and backs up no stack as a whole.
+  stackBackups: 25,
   // The table `workflows`. Release 0.3.0 ignores `restart` of a restore in place.
   workflows: 25,
   // The table `stack_revisions`.

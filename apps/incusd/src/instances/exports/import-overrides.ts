@@ -2,6 +2,7 @@ import { invalid } from '@incus/base/fault.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
+import { withoutIdentity } from '@incus/api/instances/copy-rules.js';
 import type { Layer } from '../create/new-instance-planner.js';
 
 /** Keys and device options that replace those of the instance in a backup, but not those of its snapshots. An empty value removes one. */
@@ -57,4 +58,10 @@ export function withoutOverrides({ config, devices }: Layer, overrides: ImportOv
   const without = <T>(all: Readonly<Record<string, T>>, named: object): Record<string, T> =>
     Object.fromEntries(Object.entries(all).filter(([key]) => !Object.hasOwn(named, key)));
   return { config: without(config, overrides.config), devices: without(devices, overrides.devices) };
+}
+
+/** For a second instance of a stack's service. */
+export function asCopy(described: DescribedBackup): DescribedBackup {
+  const { container } = described.config;
+  return { ...described, config: { ...described.config, container: { ...container, ...withoutIdentity(container, container) } } };
 }

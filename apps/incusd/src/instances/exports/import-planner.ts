@@ -24,7 +24,7 @@ import { withOwnIdentity } from '../core/own-identity.js';
 import { randomMac } from '../devices/nic/random-mac.js';
 import { type NewInstancePlan, NewInstancePlanner, requireFreeName } from '../create/new-instance-planner.js';
 import type { VolumeRows } from '../create/volume-rows.js';
-import { type ImportOverrides, withConfig, withoutOverrides } from './import-overrides.js';
+import { asCopy, type ImportOverrides, withConfig, withoutOverrides } from './import-overrides.js';
 import { planRestore, refuseShifted, type Restored, type RestoredSnapshot, typeOf } from './restore-plan.js';
 import { unfoldKeys, withKeys } from './portable-keys.js';
 import type { ArrivingVolume } from '../../storage/dependents/dependent-arrivals.js';
@@ -32,6 +32,7 @@ import { DependentArchives, type ImportedDependent, withoutAbsentDependents } fr
 import { reportOutdated } from '../devices/device-rules.js';
 import { followReferences } from './export-references.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
+import { isCopyOfService } from '@incus/api/instances/copy-rules.js';
 import { HostPaths } from '../devices/host-paths.js';
 
 /** The client's choices for an import. Empty: as in the backup. */
@@ -62,7 +63,9 @@ export class ImportPlanner {
   /** @param file The uploaded archive. @throws Fault */
   async plan(caller: Caller, file: string, options: ImportOptions): Promise<ImportPlan> {
     const backup = withoutAbsentDependents(await readBackupIndex(file, caller.signal));
-    return this.planDescribed(caller, { ...backup, config: withKeys(backup.config, unfoldKeys) }, options);
+    const described = { ...backup, config: withKeys(backup.config, unfoldKeys) };
+    const isCopy = isCopyOfService({ ...backup.config.container, name: backup.name }, options.name || backup.name);
+    return this.planDescribed(caller, isCopy ? asCopy(described) : described, options);
   }
 
   /** @throws Fault */

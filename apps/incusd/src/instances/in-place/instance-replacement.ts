@@ -39,6 +39,11 @@ export class InstanceReplacement {
     if (this.runtime.isRunning(id)) throw invalid(`Instance ${quote(name)} is running. Stop it for a restore in place`);
   }
 
+  /** @throws Fault if the configuration of the backup would not be admitted now */
+  async check(caller: Caller, id: number, { backup, overrides }: Replacement): Promise<void> {
+    await this.planner.plan(caller, id, backup, overrides);
+  }
+
   run(caller: Caller, id: number, { backup, overrides, fill, volumes }: Replacement, signal: AbortSignal): Promise<void> {
     return this.runtime.exclusive(id, 'restore', async () => {
       const plan = await this.planner.plan(caller, id, backup, overrides);

@@ -44,6 +44,10 @@ import { BucketBackups } from './making/bucket-backups.js';
 import { BucketRestores } from './restoring/bucket-restores.js';
 import { DrillWorkflow } from './restoring/drill-workflow.js';
 import { RestoreWorkflow } from './restoring/restore-workflow.js';
+import { DrillSandboxes } from './restoring/drill-sandboxes.js';
+import { DrillSpace } from './restoring/drill-space.js';
+import { InPlaceWriter } from './restoring/in-place-writer.js';
+import { RestoreChecks } from './restoring/restore-checks.js';
 
 @Module({
   imports: [BucketsModule, InstancesModule, OperationsModule],
@@ -77,7 +81,11 @@ import { RestoreWorkflow } from './restoring/restore-workflow.js';
     ResticRunner,
     RestoreOutlook,
     ScratchInstances,
+    DrillSandboxes,
+    DrillSpace,
     DrillWorkflow,
+    InPlaceWriter,
+    RestoreChecks,
     RestoreWorkflow,
     ServerBackups,
     SetBackups,
@@ -88,6 +96,6 @@ import { RestoreWorkflow } from './restoring/restore-workflow.js';
     TrialRestores,
     { provide: ClockOf.token, useValue: clock },
   ],
-  exports: [RestoreOutlook],
+  exports: [BackupCatalog, BackupRestores, RestoreOutlook],
 })
 export class BackupRepositoriesModule {}

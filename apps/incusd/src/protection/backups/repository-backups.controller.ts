@@ -94,6 +94,7 @@ export class RepositoryBackupsController {
     const found = await this.catalog.find(caller, name, id);
     if (post.in_place === true) return acceptedElsewhere(await this.backups.restoreInPlace(caller, found, post));
     if (post.restart === true) throw invalid('Only a restore in place restarts an instance');
+    if (post.stack || post.dry_run || post.discard) throw invalid('Only a restore in place takes stack, dry_run and discard');
     return accepted(this.restores.begin(caller, found, post));
   }
 

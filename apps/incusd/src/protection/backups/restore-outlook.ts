@@ -7,7 +7,8 @@ import { within } from '../../core/deadline.js';
 import { StoreOf } from '../../core/store.port.js';
 import { knownContents } from './core/repository-contents.js';
 import { ResticRunner } from './core/restic-runner.js';
-import { type Listing, type Outlook, outlookOf } from './server/restore-points.js';
+import { type Listing, type Outlook, outlookOf, type RestorePoint } from './server/restore-points.js';
+import { RestoreChecks } from './restoring/restore-checks.js';
 
 export type { ObjectOutlook, Outlook, RestorePoint } from './server/restore-points.js';
 
@@ -19,6 +20,7 @@ export class RestoreOutlook {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(ResticRunner) private readonly restics: ResticRunner,
+    @Inject(RestoreChecks) private readonly checks: RestoreChecks,
   ) {}
 
   /** Lists each repository once, which takes half a second of a core. One that fails or is late is reported, and fails nothing. */
@@ -32,7 +34,31 @@ export class RestoreOutlook {
       first.map(async (one) => (isOld && one.contents ? this.list(one.repository, signal, deadlineMs) : one)),
     );
     signal.throwIfAborted();
-    return this.store.readNow((view) => outlookOf(view, listings, clock.nowMs()));
+    const outlook = this.store.readNow((view) => outlookOf(view, listings, clock.nowMs()));
+    return { ...outlook, instances: await this.checked(outlook.instances, listings, signal) };
+  }
+
+  private async checked(instances: Outlook['instances'], listings: readonly Listing[], signal: AbortSignal): Promise<Outlook['instances']> {
+    const byId = new Map(
+      listings.flatMap(({ repository, contents }) =>
+        (contents?.usable ?? []).map((backup) => [backup.id, { repository, backup }] as const),
+      ),
+    );
+    const wanted = [...instances].flatMap(([id, { points }]) =>
+      points.flatMap(({ backup = '' }) => byId.get(backup) ?? []).map((found) => ({ id, ...found })),
+    );
+    const problems = await this.checks.problemsOf(wanted, signal);
+    const judged = (point: RestorePoint): RestorePoint => {
+      const problem = problems.get(point.backup ?? '');
+      if (problem === undefined) return point;
+      return {
+        ...point,
+        restorableTo: undefined,
+        backup: undefined,
+        problem: `Its backup would not restore and start unchanged: ${problem}`,
+      };
+    };
+    return new Map([...instances].map(([id, one]) => [id, { ...one, points: one.points.map(judged) }]));
   }
 
   private async list(repository: BackupRepositoryRecord, signal: AbortSignal, deadlineMs: number): Promise<Listing> {

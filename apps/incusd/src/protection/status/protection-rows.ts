@@ -17,9 +17,10 @@ const OF_USER = 'It goes with the instance that uses it';
 const EVERYWHERE: FailoverProtection = { status: 'automatic', member: '', loses_seconds: 0, reason: '', proven_at: null };
 
 const restoresOf = (outlook: ObjectOutlook | undefined): RestoreProtection[] =>
-  (outlook?.points ?? []).map(({ repository, restorableTo, backup, problem, leftOut, isOverdue, drill }) => ({
+  (outlook?.points ?? []).map(({ repository, restorableTo, backup, problem, leftOut, leftOutPaths, isOverdue, drill }) => ({
     ...{ repository, restorable_to: restorableTo ?? null, backup: backup ?? '', problem: problem || (outlook?.omission ?? '') },
-    ...{ left_out: leftOut.map(({ pool, name }) => `${pool}/${name}`), overdue: isOverdue },
+    left_out: [...leftOut.map(({ pool, name }) => `${pool}/${name}`), ...leftOutPaths],
+    overdue: isOverdue,
     ...{ proven_at: (restorableTo && drill?.passedAt) ?? null, drill_error: drill?.error ?? '' },
   }));
 

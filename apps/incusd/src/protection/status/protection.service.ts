@@ -5,6 +5,8 @@ import { listBackupRepositories } from '@incus/db/repositories/backups/backup-re
 import { hasLeases } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import type { View } from '@incus/db/store/store.types.js';
+import { listBackupJobs } from '@incus/db/repositories/backups/backup-jobs.repository.js';
 import { isUnlimited, may } from '../../core/access/authorizer.js';
 import type { Caller } from '../../core/access/caller.js';
 import { SERVER } from '../../core/access/entitlements.js';
@@ -29,12 +31,21 @@ const FEATURES = { volume: 'storage.volumes', bucket: 'storage.buckets' } as con
 export interface RecentProtection {
   readonly objects: readonly Protection[];
   readonly repositories: Outlook['repositories'];
+  readonly lacksServerBackup?: boolean;
 }
+
+/** Changes with each backup of the control plane, which ends the finding that there is none. */
+const serverBackupsOf = (view: View): string =>
+  listBackupJobs(view)
+    .flatMap(({ kind, backup }) => (kind === 'server' ? [backup] : []))
+    .join();
 
 /** `GET /1.0/x-protection`. */
 @Injectable()
 export class ProtectionService {
   private kept: { readonly outlook: Outlook; readonly atMs: number; readonly untilMs: number } | undefined;
+  /** As they were at the last listing. */
+  private serverBackups = '';
   private running: Promise<void> | undefined;
   /** Requests that come during a listing share the next one. */
   private readonly listings = new Loop(
@@ -75,18 +86,21 @@ export class ProtectionService {
   /** Needs no quorum. Without healing and repositories it does next to nothing. @param seesHosts See {@link FailoverOutlook.all}. */
   async recent(seesHosts = true): Promise<RecentProtection> {
     const [hasHealing, repositories] = this.store.readNow((view) => [hasLeases(view), listBackupRepositories(view)] as const);
+    const serverBackups = this.store.readNow(serverBackupsOf);
     if (!hasHealing && repositories.length === 0) return { objects: [], repositories: [] };
-    if (repositories.length > 0 && (this.kept?.untilMs ?? 0) <= performance.now())
+    if (repositories.length > 0 && ((this.kept?.untilMs ?? 0) <= performance.now() || this.serverBackups !== serverBackups))
       await within(WAIT_MS, (this.running ??= this.listings.now().finally(() => (this.running = undefined))));
     const outlook = repositories.length === 0 ? undefined : this.kept?.outlook;
     const failovers = hasHealing ? await this.failovers.all(seesHosts) : new Map();
     return {
       objects: this.store.readNow((view) => protectionRows(view, this.thisMember.isClustered, failovers, outlook)),
+      lacksServerBackup: outlook?.lacksServerBackup,
       repositories: (outlook?.repositories ?? []).filter(({ name }) => repositories.some((one) => one.name === name)),
     };
   }
 
   private async listRepositories(): Promise<void> {
+    this.serverBackups = this.store.readNow(serverBackupsOf);
     const outlook = await this.restores.all(this.lifecycle.stopping);
     const points = [outlook.instances, outlook.volumes, outlook.buckets].flatMap((all) => [...all.values()].flatMap((one) => one.points));
     const isTroubled = outlook.repositories.length === 0 || [...outlook.repositories, ...points].some(({ problem }) => problem !== '');

@@ -79,7 +79,8 @@ export class VolumeReplacements {
     return this.locks.runAll(volumes, locked, { urgent: 'restore' });
   }
 
-  private requireUnused(volume: StorageVolumeRecord): void {
+  /** @throws Fault `invalid` */
+  requireUnused(volume: StorageVolumeRecord): void {
     const user = this.store.readNow((view) => attachmentsOf(view, volume)).find(isOfRunning);
     if (user !== undefined) throw invalid(`Volume ${quote(volume.name)} is used by a running instance. Stop it for a restore in place`);
     if (this.daemonVolumes.uses(volume)) throw invalid(`Volume ${quote(volume.name)} is used by Incus itself`);

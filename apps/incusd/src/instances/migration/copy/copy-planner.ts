@@ -12,6 +12,7 @@ import type { ProfileDefinition } from '@incus/db/repositories/projects/profiles
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { getStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { isCopyOfService, withoutIdentity } from '@incus/api/instances/copy-rules.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { demandReferences } from '../../../core/access/referenced-objects.js';
 import { InstanceVolumes } from '../../../storage/instance-volumes/instance-volumes.port.js';
@@ -71,13 +72,14 @@ export class CopyPlanner {
     const stored = source.snapshot === undefined ? from.devices : restorableDevices(view, place, from.devices);
     // Clients send the devices of the source along.
     const changed = Object.entries(post.devices).filter(([device, options]) => !isDeepStrictEqual(options, from.devices[device]));
-    const own = {
+    const requested = {
       config: withOwnIdentity(view, given),
       devices: withFurtherDisks({
         before: from.devices,
         after: { ...stored, ...Object.fromEntries(changed), ...rescueNics(source, post) },
       }),
     };
+    const own = isCopyOfService(source.instance, name) ? withoutIdentity(requested, from) : requested;
     demandReferences(view, caller, project.name, { ...own, profiles: profileNames });
     const { type, architecture } = source.instance;
     const { ephemeral, description } = post;

@@ -4,6 +4,7 @@ import type { InstancePost, InstancesPost } from '@incus/api/instances/instance.
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import type { Store } from '@incus/db/store/store.js';
+import { isCopyOfService, withoutIdentity } from '@incus/api/instances/copy-rules.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { demandInstanceFiles } from '../../../core/access/referenced-objects.js';
 import { ServerCertificate } from '../../../core/member/certificate.js';
@@ -60,11 +61,14 @@ export class MemberCopies {
     const secrets = begun.metadata as Record<string, string> | null;
     if (secrets === null) throw new Fault('internal', 'The source returned no websocket secrets');
     const known = { config: { ...instance.expandedConfig, ...from.config }, devices: { ...instance.expandedDevices, ...from.devices } };
+    const requested = {
+      config: { ...copiedConfig(from.config), ...post.config },
+      devices: { ...from.devices, ...post.devices, ...rescueNics(found, post) },
+    };
     const arrival: InstancesPost = {
       ...post,
       type: instance.type,
-      config: { ...copiedConfig(from.config), ...post.config },
-      devices: { ...from.devices, ...post.devices, ...rescueNics(found, post) },
+      ...(isCopyOfService(instance, post.name) ? withoutIdentity(requested, from) : requested),
       profiles: post.profiles ?? [...instance.profiles],
       source: {
         ...post.source,

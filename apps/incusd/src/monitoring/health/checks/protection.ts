@@ -45,7 +45,7 @@ export const failovers: Check = ({ protection, members }) => {
 };
 
 /** What the repositories have, whatever the jobs remember. A job that has never succeeded has a finding of its own. */
-export const restores: Check = ({ protection: { objects, repositories } }) => {
+export const restores: Check = ({ protection: { objects, repositories, lacksServerBackup } }) => {
   const silent = repositories.filter(({ problem }) => problem !== '');
   const ofRepositories = silent.map(
     ({ name, problem }): Finding => ({
@@ -64,10 +64,18 @@ export const restores: Check = ({ protection: { objects, repositories } }) => {
         ({ repository, problem }): Finding => ({
           ...{ severity: 'critical', member: object.location, entity_url: urlOf(object) },
           message: `The ${object.type} ${named(object.name, object.project)} cannot be restored from repository ${quote(repository)}: ${problem}`,
-          advice: 'Back it up again, and find out what has changed the repository',
+          advice: 'Back it up again, and find out what has changed',
           commands: [LIST, incus('backup verify', [repository])],
         }),
       ),
   );
-  return [...ofRepositories, ...ofObjects];
+  const ofServer = (lacksServerBackup ? repositories.slice(0, 1) : []).map(
+    ({ name }): Finding => ({
+      severity: 'warning',
+      message: 'No repository has a backup of the server, which the recovery of lost servers begins with',
+      advice: 'Make one, and set server.schedule on the repository',
+      commands: [`${incus('backup create', [name])} --server`],
+    }),
+  );
+  return [...ofRepositories, ...ofObjects, ...ofServer];
 };

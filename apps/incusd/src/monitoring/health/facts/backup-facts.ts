@@ -5,9 +5,10 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { type JobPlan, listJobPlans, statusOf, typeOf } from '../../../protection/backups/jobs/job-plans.js';
-import { attachedVolumes, isInSet } from '../../../protection/backups/core/set-members.js';
+import { isInSet, volumesIn } from '../../../protection/backups/core/set-members.js';
 import { pastMs } from '@incus/base/clock.js';
 import { findSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
+import { mountsOf } from '../../../projects/sets/workloads.js';
 
 export interface ScheduledJob extends Pick<BackupJob, 'repository' | 'type' | 'project' | 'name'> {
   /** Of a custom volume or a bucket; otherwise empty. */
@@ -77,7 +78,7 @@ function uncoveredVolumes(view: View, plans: readonly JobPlan[], memberName: Mem
   for (const { kind, subject, repositoryName: repository } of plans) {
     if (kind !== 'instance' || subject?.kind !== 'instance') continue;
     const instance = { project: subject.project, name: subject.name };
-    const leftOut = attachedVolumes(view, subject.instance).filter((one) => !isInSet(subject.instance, one, true));
+    const leftOut = volumesIn(mountsOf(view, subject.instance)).filter((one) => !isInSet(subject.instance, one, true));
     for (const { id, project, pool, name, nodeId, contentType, config } of leftOut.map(({ volume }) => volume))
       if (contentType !== 'iso' && !config['backups.schedule'] && !found.has(id))
         found.set(id, { project, pool, name, member: memberName(nodeId), repository, instance });

@@ -21,7 +21,16 @@ export const BUCKET_FILE = 'bucket.tar';
 
 const TYPES: readonly BackupSubjectType[] = ['container', 'virtual-machine', 'custom', 'bucket', 'server'];
 
-const VolumeSchema = z.object({ device: z.string(), pool: z.string(), name: z.string(), series: z.string(), dependent: z.boolean() });
+const VolumeSchema = z.object({
+  device: z.string(),
+  pool: z.string(),
+  name: z.string(),
+  series: z.string(),
+  dependent: z.boolean(),
+  path: z.string().optional(),
+  file: z.boolean().optional(),
+});
+const StackSchema = z.object({ name: z.string(), series: z.string(), services: z.array(z.string()) });
 
 /** restic splits tags at commas. */
 const tagOf = (key: string, value: string): string => `incus-${key}=${encodeURIComponent(value)}`;
@@ -50,6 +59,11 @@ export const volumeTags = (volumes: readonly Omit<BackupVolume, 'backup'>[], lef
   ...volumes.map((volume) => tagOf('volume', JSON.stringify(volume))),
   ...leftOut.map((name) => tagOf('left-out', name)),
 ];
+
+/** For the backup of each service of a stack. */
+export const stackTag = (stack: z.infer<typeof StackSchema>): string => tagOf('stack', JSON.stringify(stack));
+
+export const pathTag = (path: string): string => tagOf('path', path);
 
 export const protectionLabels = (id: string): SnapshotLabels => ({ host: 'protection', tags: [PROTECTION_TAG, tagOf('protects', id)] });
 
@@ -84,6 +98,7 @@ export function backupOf({ id, host, tags, time, size, added }: ResticSnapshot):
   const field = (key: string): string => fields.get(`incus-${key}`) ?? '';
   const type = TYPES.find((known) => known === field('type'));
   if (type === undefined) return undefined;
+  const stack = StackSchema.safeParse(jsonOf(field('stack'))).data;
   return {
     id,
     type,
@@ -102,6 +117,8 @@ export function backupOf({ id, host, tags, time, size, added }: ResticSnapshot):
       .flatMap((text) => VolumeSchema.safeParse(jsonOf(text)).data ?? [])
       .map((volume) => ({ ...volume, backup: '' })),
     left_out: fields.getAll('incus-left-out'),
+    ...(field('path') === '' ? {} : { path: field('path') }),
+    ...(stack && { stack: { ...stack, services: stack.services.map((name) => ({ name, backup: '' })) } }),
   };
 }
 

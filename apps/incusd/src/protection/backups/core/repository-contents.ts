@@ -22,7 +22,7 @@ export const isComplete = ({ volumes = [] }: RepositoryBackup): boolean => volum
 
 /** The volumes that a set has lost, for people. */
 export const missingVolumes = ({ volumes = [] }: RepositoryBackup): string =>
-  volumes.flatMap(({ pool, name, backup }) => (backup === '' ? `${pool}/${name}` : [])).join(', ');
+  volumes.flatMap(({ pool, name, path, backup }) => (backup === '' ? (path ?? `${pool}/${name}`) : [])).join(', ');
 
 /** @param snapshots Oldest first. */
 export function contentsOf(snapshots: readonly ResticSnapshot[], repository: Known, ownTags: readonly string[]): RepositoryContents {
@@ -35,8 +35,16 @@ export function contentsOf(snapshots: readonly ResticSnapshot[], repository: Kno
       .filter(({ id, type, set }) => type === 'custom' && set !== '' && !isDamaged(repository, id))
       .map(({ id, set, series }) => [`${set} ${series}`, id]),
   );
+  const services = new Map(
+    listed.filter(({ id, stack }) => stack && !isDamaged(repository, id)).map(({ id, set, name }) => [`${set} ${name}`, id]),
+  );
+  const stackOf = ({ stack, set }: RepositoryBackup): Pick<RepositoryBackup, 'stack'> | undefined =>
+    stack && { stack: { ...stack, services: stack.services.map(({ name }) => ({ name, backup: services.get(`${set} ${name}`) ?? '' })) } };
   const backups = listed.map((backup) => ({
-    ...{ ...backup, foreign: !own.has(backup.id), protected: held.has(backup.id) },
+    ...backup,
+    ...stackOf(backup),
+    foreign: !own.has(backup.id),
+    protected: held.has(backup.id),
     volumes: (backup.volumes ?? []).map((volume) => ({ ...volume, backup: parts.get(`${backup.set} ${volume.series}`) ?? '' })),
   }));
   return { snapshots, backups, usable: backups.filter(({ id, foreign }) => !foreign && !isDamaged(repository, id)) };
@@ -58,4 +66,10 @@ export async function knownDrafts(restic: Restic, signal: AbortSignal): Promise<
   const drafts = await listSnapshots(restic, [DRAFT_TAG], signal);
   drafts.forEach(requireLayout);
   return drafts;
+}
+
+/** The IDs of the backups that were made for this one: those of its volumes, and of the other services of its stack. */
+export function partsOfSet({ id, series, volumes = [], stack }: RepositoryBackup): string[] {
+  const services = stack?.series === series ? stack.services : [];
+  return [...volumes, ...services].map(({ backup }) => backup).filter((part) => part !== '' && part !== id);
 }

@@ -1,29 +1,30 @@
+/** What the backup of an instance holds. */
+import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import type { View } from '@incus/db/store/store.js';
-import { mountsOf, stackOf } from '../../../projects/sets/workloads.js';
+import type { View } from '@incus/db/store/store.types.js';
+import { hasTable } from '@incus/db/repositories/core/has-table.js';
+import { type Mount, mountsOf, stackOf } from '../../../projects/sets/workloads.js';
 
 export interface AttachedVolume {
-  readonly device: string;
   readonly dependent: boolean;
   readonly volume: StorageVolumeRecord;
 }
 
-/** Each custom volume of an instance once. A dependent one comes with the disk that makes it so. */
-export function attachedVolumes(view: View, instance: InstanceRecord): AttachedVolume[] {
-  const found = new Map<number, AttachedVolume>();
-  for (const { device, volume, isDependent: dependent } of mountsOf(view, instance))
-    if (volume !== undefined && (dependent || !found.has(volume.id))) found.set(volume.id, { device, dependent, volume });
-  return [...found.values()];
-}
+export const holdsStack = ({ expandedConfig }: InstanceRecord): boolean => expandedConfig['backups.volumes'] === 'stack';
 
-/** With `backups.volumes=stack`, also those of the other services on its member, each with the disk `SERVICE.DEVICE`. */
-export function volumesOfSet(view: View, instance: InstanceRecord): AttachedVolume[] {
-  const found = new Map(attachedVolumes(view, instance).map((one) => [one.volume.id, one]));
-  const services = instance.expandedConfig['backups.volumes'] === 'stack' ? stackOf(view, instance) : [];
-  for (const service of services.filter(({ nodeId }) => nodeId === instance.nodeId))
-    for (const { device, volume } of attachedVolumes(view, service))
-      if (!found.has(volume.id)) found.set(volume.id, { device: `${service.name}.${device}`, dependent: false, volume });
+/** The instance, or with `backups.volumes=stack` all services of its stack. */
+export const instancesOfSet = (view: View, instance: InstanceRecord): InstanceRecord[] =>
+  holdsStack(instance) ? stackOf(view, instance) : [instance];
+
+/** Those of the set's instances on the same member. */
+export const mountsOfSet = (view: View, instance: InstanceRecord): Mount[] =>
+  instancesOfSet(view, instance).flatMap((one) => (one.nodeId === instance.nodeId ? mountsOf(view, one) : []));
+
+/** Each custom volume once. */
+export function volumesIn(mounts: readonly Mount[]): AttachedVolume[] {
+  const found = new Map<number, AttachedVolume>();
+  for (const { volume, isDependent: dependent } of mounts)
+    if (volume !== undefined && (dependent || !found.has(volume.id))) found.set(volume.id, { dependent, volume });
   return [...found.values()];
 }
 
@@ -31,3 +32,6 @@ export function volumesOfSet(view: View, instance: InstanceRecord): AttachedVolu
 export const isInSet = ({ expandedConfig }: InstanceRecord, { dependent, volume }: AttachedVolume, isScheduled: boolean): boolean =>
   (dependent || ['attached', 'stack'].includes(expandedConfig['backups.volumes'] ?? '')) &&
   !(isScheduled && volume.config['backups.schedule'] === '@never');
+
+/** Release 0.3.0 would neither prune the backups of further services nor leave their schedules to one of them. */
+export const hasStackBackups = (view: View): boolean => hasTable(view, 'stack_revisions');

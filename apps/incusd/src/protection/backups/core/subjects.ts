@@ -101,7 +101,7 @@ export function urlOf({ kind, project, pool, name }: Pick<AnySubject, 'kind' | '
 }
 
 /** The name of a scratch instance of a drill, or of one of its volumes. */
-export const isScratch = ({ name }: Pick<SubjectName, 'name'>): boolean => /^trial-[0-9a-f]{16}(-\d+)?$/.test(name);
+export const isScratch = ({ name }: Pick<SubjectName, 'name'>): boolean => /^trial-[0-9a-f]{16}(-\d+){0,2}$/.test(name);
 
 /** For an operation. */
 export const resourcesOf = (subject: Parameters<typeof urlOf>[0]): Record<string, string[]> => ({

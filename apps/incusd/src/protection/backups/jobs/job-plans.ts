@@ -16,6 +16,8 @@ import { isTimed, lastScheduledMs, nextScheduledMs } from '../../../storage/snap
 import { isGiven } from '../core/backup-rights.js';
 import { listSubjects, shownName, type AnySubject } from '../core/subjects.js';
 import { ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
+import { hasStackBackups, holdsStack } from '../core/set-members.js';
+import { stackSetOf } from '../../../projects/sets/stack-services.js';
 
 const HOUR_MS = 3600_000;
 export const RETRY_MS = 600_000;
@@ -38,7 +40,7 @@ export interface JobPlan extends Omit<Job, 'repository'> {
   readonly state: BackupJobState | undefined;
   /** Why its schedule cannot be followed. */
   readonly problem: string;
-  /** Of a dependent volume without a schedule of its own: the ID of the instance whose job backs it up. */
+  /** Of a dependent volume without a schedule of its own, and of a further service of a stack: the ID of the instance whose job backs it up. */
   readonly followsId?: number | undefined;
 }
 
@@ -76,24 +78,44 @@ export function listJobPlans(view: View): JobPlan[] {
       ...runnable.flatMap((repository) => planOf({ kind, subject, repository }, repository.name === wanted ? schedule : '')),
     ];
   };
+  const subjects = listSubjects(view);
+  const leaders = stackLeaders(view, subjects);
+  const following = (plan: JobPlan, followsId: number | undefined): JobPlan => {
+    if (followsId === undefined) return plan;
+    const { state, repository } = plan;
+    const leading = states.get(textOf({ repositoryId: repository?.id ?? 0, kind: 'instance', objectId: followsId }));
+    return { ...plan, followsId, state: state && { ...state, runnerId: state.runnerId ?? leading?.runnerId ?? null } };
+  };
   const ofSubject = (subject: AnySubject): JobPlan[] => {
     const plans = ofKind(subject, subject.kind, 'backups.schedule');
     if (subject.kind === 'bucket') return plans;
-    if (subject.kind === 'instance') return [...plans, ...ofKind(subject, 'drill', 'backups.drill.schedule')];
+    if (subject.kind === 'instance')
+      return [...plans.map((plan) => following(plan, leaders.get(subject.id))), ...ofKind(subject, 'drill', 'backups.drill.schedule')];
     const owner = subject.volume.config['backups.schedule'] ? undefined : ownerOfDependent(view, subject.volume);
     const isCovered = owner?.expandedConfig['backups.repository'] === subject.config['backups.repository'];
-    const followsId = isCovered ? owner?.id : undefined;
-    if (followsId === undefined) return plans;
-    return plans.map(({ state, ...plan }) => {
-      const leading = states.get(textOf({ repositoryId: plan.repository?.id ?? 0, kind: 'instance', objectId: followsId }));
-      return { ...plan, followsId, state: state && { ...state, runnerId: state.runnerId ?? leading?.runnerId ?? null } };
-    });
+    return plans.map((plan) => following(plan, isCovered ? (leaders.get(owner?.id ?? 0) ?? owner?.id) : undefined));
   };
   const ofRepository = (repository: BackupRepositoryRecord): JobPlan[] =>
     (['server', 'prune', 'verify'] as const).flatMap((kind) =>
       planOf({ kind, repository, subject: undefined }, timed(repository.config[`${kind}.schedule`] ?? (kind === 'prune' ? '@daily' : ''))),
     );
-  return [...listSubjects(view).flatMap(ofSubject), ...repositories.flatMap(ofRepository)];
+  return [...subjects.flatMap(ofSubject), ...repositories.flatMap(ofRepository)];
+}
+
+/** Of the services of a stack that have the same schedule, the oldest backs up all. @returns Its ID, by those of the others. */
+function stackLeaders(view: View, subjects: readonly AnySubject[]): Map<number, number> {
+  const oldest = new Map<string, number>();
+  const leaders = new Map<number, number>();
+  for (const subject of hasStackBackups(view) ? subjects.toSorted((a, b) => a.id - b.id) : []) {
+    const set = subject.kind === 'instance' && holdsStack(subject.instance) ? stackSetOf(view, subject.instance) : undefined;
+    if (set === undefined) continue;
+    const { id, project, nodeId, config } = subject;
+    const key = JSON.stringify([project, set, nodeId, config['backups.repository'], config['backups.schedule']]);
+    const leader = oldest.get(key);
+    if (leader === undefined) oldest.set(key, id);
+    else leaders.set(id, leader);
+  }
+  return leaders;
 }
 
 function problemOf(view: View, { project, config }: AnySubject, key: string, repositories: readonly BackupRepositoryRecord[]): string {

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import type { BackupService, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import {
   changeIncomplete,
   findBackupRepository,
@@ -13,7 +13,7 @@ import { clock } from '../../../core/clock.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { backupOf, labelsOf } from '../core/backup-labels.js';
-import { isComplete, listContents } from '../core/repository-contents.js';
+import { isComplete, listContents, partsOfSet } from '../core/repository-contents.js';
 import { holdersOf } from '../core/series.js';
 import { findSubject, SERVER_NAME, shownName, type Subject, type AnySubject } from '../core/subjects.js';
 import type { BackupOrder, WorkOrder } from '../core/work-order.js';
@@ -28,14 +28,16 @@ import { ensureBackupJob, updateBackupJob } from '@incus/db/repositories/backups
 import { insertBackupRecord } from '@incus/db/repositories/backups/backup-records.repository.js';
 import { listSeriesHolders, noteBackupOfSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
 import { pastMs } from '@incus/base/clock.js';
+import { leftOutText } from '../core/host-data.js';
 import { BucketBackups } from './bucket-backups.js';
+import { hostMembers } from './host-members.js';
 
 const DISCARD_MS = 20_000;
 
 /** A backup that the repository has. */
 interface Made {
   readonly backup: RepositoryBackup;
-  /** Undefined: the control plane. */
+  /** Undefined: the control plane, or a path of the host. */
   readonly subject: Pick<AnySubject, 'kind' | 'id'> | undefined;
   readonly omission: string;
 }
@@ -63,7 +65,7 @@ export class BackupMaker {
       for (const { backup } of made) await this.prove(backup, order);
     const main = await this.record(made, beganAt, order);
     for (const { omission } of made) if (omission !== '') warn(omission);
-    if (main.left_out?.length) warn(`The backup does not hold these attached volumes: ${main.left_out.join(', ')}`);
+    if (main.left_out?.length) warn(leftOutText(main.left_out));
     return main;
   }
 
@@ -77,7 +79,7 @@ export class BackupMaker {
         : holders.get(series)?.id === subject.id && holders.get(series)?.kind === subject.kind;
     const main = usable.findLast((one) => isOwn(one) && isComplete(one) && (pastMs(one.created_at, clock.nowMs()) ?? 0) >= sinceMs);
     if (main === undefined) return undefined;
-    const parts = usable.filter(({ id }) => main.volumes?.some(({ backup }) => backup === id));
+    const parts = usable.filter(({ id }) => partsOfSet(main).includes(id));
     const made = [...parts, main].map((backup) => ({ backup, subject: holders.get(backup.series), omission: '' }));
     return this.record(made, main.created_at, order);
   }
@@ -95,12 +97,23 @@ export class BackupMaker {
 
   private async saveSet(subject: Subject, order: BackupOrder): Promise<Made[]> {
     const plan = this.store.readNow((view) => planSet(view, findSubject(view, subject) ?? subject, order));
-    const members: Member[] = [];
-    for (const member of plan.members) members.push({ ...member, series: await seriesFor(this.store, member, order) });
-    const stored = await this.sets.save({ ...plan, members }, order, (ids) => this.discard(ids, order));
-    return stored
-      .toSorted((a, b) => members.indexOf(a.member) - members.indexOf(b.member))
-      .map((one) => ({ backup: rendered(one), subject: one.member.subject, omission: one.omission ?? '' }));
+    const withSeries = async (planned: readonly Omit<Member, 'series'>[]): Promise<Member[]> => {
+      const members: Member[] = [];
+      for (const member of planned) members.push({ ...member, series: await seriesFor(this.store, member, order) });
+      return members;
+    };
+    const onHost = await hostMembers(subject, plan.paths, order);
+    const whole = {
+      members: [...onHost.members, ...(await withSeries(plan.members))],
+      leftOut: [...plan.leftOut, ...onHost.leftOut],
+      stack: plan.stack && { ...plan.stack, companions: await withSeries(plan.stack.companions) },
+    };
+    const stored = await this.sets.save(whole, order, (ids) => this.discard(ids, order));
+    return stored.map((one) => ({
+      backup: rendered(one),
+      subject: one.member.host ? undefined : one.member.subject,
+      omission: one.omission ?? '',
+    }));
   }
 
   /** The claim of the last one records its job. @returns That one. */
@@ -119,12 +132,21 @@ export class BackupMaker {
         const job =
           backup === main.backup
             ? undefined
-            : ensureBackupJob(tx, { repositoryId: repository.id, kind: 'volume', objectId: subject.id }, beganAt);
+            : ensureBackupJob(tx, { repositoryId: repository.id, kind: subject.kind, objectId: subject.id }, beganAt);
         if (job) updateBackupJob(tx, { ...job, backup: backup.id, coveredUntil: beganAt, succeededAt: beganAt, failedAt: null, error: '' });
       }
     });
     const idOf = (series: string): string => made.find(({ backup }) => backup.series === series)?.backup.id ?? '';
-    return { ...main.backup, volumes: (main.backup.volumes ?? []).map((volume) => ({ ...volume, backup: idOf(volume.series) })) };
+    const { stack } = main.backup;
+    const serviceOf = ({ name }: BackupService): BackupService => ({
+      name,
+      backup: made.find(({ backup }) => backup.stack && backup.name === name)?.backup.id ?? '',
+    });
+    return {
+      ...main.backup,
+      ...(stack && { stack: { ...stack, services: stack.services.map(serviceOf) } }),
+      volumes: (main.backup.volumes ?? []).map((volume) => ({ ...volume, backup: idOf(volume.series) })),
+    };
   }
 
   /** Removing them needs the repository's exclusive lock. If that is not to be had soon, the next prune does it. */

@@ -8,7 +8,7 @@ import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
 import { clock } from '../../../core/clock.js';
 import { refOf } from '../../../storage/core/volume-names.js';
 import { afterDraft, asDraft } from '../core/backup-labels.js';
-import { hasDisk, type Subject } from '../core/subjects.js';
+import { hasDisk, instanceSubject, type Subject } from '../core/subjects.js';
 import type { BackupOrder } from '../core/work-order.js';
 import { URGENT, whileAnswering } from './answering.js';
 import type { SetInstant } from './set-instant.js';
@@ -38,9 +38,11 @@ interface Draft {
   readonly added: number;
 }
 
+export type StillFiles = Pick<Capture, 'path' | 'release'>;
+
 /** How the members of a set that hold files are read. */
 export interface FileSources {
-  /** From an instant snapshot. */
+  /** From an instant snapshot, or from a host path that no instance writes to. */
   readonly captured: readonly Member[];
   /** Directly, because a snapshot would be a whole copy. */
   readonly inPlace: readonly Member[];
@@ -59,7 +61,11 @@ export class FileBackups {
   async sourcesOf(members: readonly Member[]): Promise<FileSources> {
     const [captured, inPlace]: [Member[], Member[]] = [[], []];
     for (const member of members.filter(({ subject }) => !hasDisk(subject))) {
-      const { pool, volume } = this.descriptions.of(member.subject);
+      const { pool, volume, host } = this.descriptions.ofMember(member);
+      if (host !== undefined) {
+        (host.writers.length === 0 ? captured : inPlace).push(member);
+        continue;
+      }
       await pool.driver.volumes.activate(pool.spec, refOf(volume));
       await requireNoChildren(pool, refOf(volume), 'Export it with --optimized-storage instead');
       ((await pool.driver.snapshots.canCapture(pool.spec)) ? captured : inPlace).push(member);
@@ -68,9 +74,11 @@ export class FileBackups {
   }
 
   async needsDrafts({ inPlace }: FileSources, { full, signal }: BackupOrder): Promise<boolean> {
-    for (const { subject, parent, previousAt } of inPlace) {
+    for (const member of inPlace) {
+      const { parent, previousAt } = member;
       if (full || parent === undefined || previousAt === undefined) return true;
-      if (!(await hasChangedLittle(directoryOf(this.descriptions.of(subject)), new Date(previousAt), LITTLE_BYTES, signal))) return true;
+      if (!(await hasChangedLittle(directoryOf(this.descriptions.ofMember(member)), new Date(previousAt), LITTLE_BYTES, signal)))
+        return true;
     }
     return false;
   }
@@ -79,7 +87,7 @@ export class FileBackups {
   async withDrafts(sources: FileSources, order: BackupOrder): Promise<FileSources> {
     const drafts = new Map<Member, Draft>();
     for (const member of sources.inPlace) {
-      const described = this.descriptions.of(member.subject, member.series);
+      const described = this.descriptions.ofMember(member);
       const common = filesOrder(member, described, order);
       const at = clock.now();
       if (this.freezes(described)) await cleanMappedPages(common.directory, order.signal);
@@ -93,7 +101,7 @@ export class FileBackups {
 
   /** Most of the flush happens before the freeze. */
   async flush({ inPlace }: FileSources, { signal }: BackupOrder): Promise<void> {
-    for (const described of inPlace.map(({ subject }) => this.descriptions.of(subject)))
+    for (const described of inPlace.map((member) => this.descriptions.ofMember(member)))
       if (this.freezes(described)) await cleanMappedPages(directoryOf(described), signal);
   }
 
@@ -101,7 +109,7 @@ export class FileBackups {
    * Takes the instant of a set: captures the members that can be, and stores the others before their writers continue.
    * @param captures Gets what the caller must store and release, also after a failure.
    */
-  atInstant(instant: SetInstant, sources: FileSources, order: BackupOrder, captures: Map<Member, Capture>): Promise<void> {
+  atInstant(instant: SetInstant, sources: FileSources, order: BackupOrder, captures: Map<Member, StillFiles>): Promise<void> {
     const owner = instant.subjects.filter(({ kind }) => kind === 'instance');
     return this.holds.locked(instant.subjects, instant.subjects.some(hasDisk), async () => {
       const still = sources.inPlace.filter((member) => quiesces(instant.of(member))).map(({ subject }) => subject);
@@ -110,17 +118,20 @@ export class FileBackups {
       const frozen = [
         ...(still.length > 0 || !isAtomic ? owner.filter((subject) => quiesces({ subject }) || still.length > 0) : []),
         ...still,
+        // Other instances may write to the volumes between their snapshots.
+        ...(isAtomic || !owner.some((subject) => quiesces({ subject })) ? [] : sources.captured.map(({ subject }) => subject)),
       ];
+      const hostWriters = sources.inPlace.filter(quiesces).flatMap((member) => instant.of(member).host?.writers ?? []);
       const work = async (): Promise<void> => {
         instant.take();
         for (const member of sources.captured) captures.set(member, await capture(instant.of(member), order.signal));
         if (sources.inPlace.length > 0) await this.saveInPlace(instant, sources, order);
       };
-      await this.holds.frozen(order.caller, sources.captured.length + sources.inPlace.length === 0 ? [] : frozen, work);
+      await this.holds.frozen(order.caller, sources.captured.length + sources.inPlace.length === 0 ? [] : frozen, work, hostWriters);
     });
   }
 
-  async saveCaptures(instant: SetInstant, captures: ReadonlyMap<Member, Capture>, order: BackupOrder): Promise<void> {
+  async saveCaptures(instant: SetInstant, captures: ReadonlyMap<Member, StillFiles>, order: BackupOrder): Promise<void> {
     for (const [member, { path }] of captures)
       instant.add(
         member,
@@ -151,9 +162,10 @@ export class FileBackups {
     const source = mayChange ? 'changing' : this.freezes(described) ? 'frozen' : 'still';
     if (this.freezes(described)) await cleanMappedPages(common.directory, order.signal);
     if (draft === undefined) return saveFiles(order.restic, { ...common, source });
-    if (quiesces(described)) await markChangedFiles(common.directory, draft.at, order.signal);
+    const isFile = described.host?.isFile === true;
+    if (quiesces(described) && !isFile) await markChangedFiles(common.directory, draft.at, order.signal);
     const labels = afterDraft(common.labels, draft.added);
-    const saved = await saveFiles(order.restic, { ...common, labels, source, full: false, parent: draft.id });
+    const saved = await saveFiles(order.restic, { ...common, labels, source, full: isFile, parent: draft.id });
     return { ...saved, added: saved.added + draft.added };
   }
 
@@ -171,7 +183,8 @@ export class FileBackups {
   }
 
   private freezes(described: Description): boolean {
-    return quiesces(described) && this.holds.writers(described.subject).here.length > 0;
+    const subjects = described.host?.writers.map(instanceSubject) ?? [described.subject];
+    return quiesces(described) && subjects.some((subject) => this.holds.writers(subject).here.length > 0);
   }
 }
 
@@ -181,7 +194,8 @@ async function areAtomic(described: readonly Description[]): Promise<boolean> {
   );
 }
 
-async function capture({ pool, volume }: Description, signal: AbortSignal): Promise<Capture> {
+async function capture({ pool, volume, host }: Description, signal: AbortSignal): Promise<StillFiles> {
+  if (host !== undefined) return { path: host.path, release: () => Promise.resolve() };
   const taken = await pool.driver.snapshots.capture(pool.spec, refOf(volume), signal);
   if (taken === undefined) throw new Fault('internal', 'The pool made no snapshot');
   return taken;
@@ -195,7 +209,7 @@ const saveOrBeginAnew = ({ restic }: BackupOrder, files: FilesOrder): Promise<Sa
 
 export const quiesces = ({ subject }: Pick<Description, 'subject'>): boolean => !isFalse(subject.config['backups.quiesce']);
 
-const directoryOf = ({ pool, volume }: Description): string => pool.driver.volumes.path(pool.spec, refOf(volume));
+const directoryOf = ({ pool, volume, host }: Description): string => host?.path ?? pool.driver.volumes.path(pool.spec, refOf(volume));
 
 const filesOrder = (
   { parent }: Member,

@@ -1,14 +1,17 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { MissingParent } from '@incus/drivers/restic/save-files.js';
-import type { Capture } from '@incus/drivers/storage/contract/snapshots.js';
+import { IncompleteSnapshot, MissingParent } from '@incus/drivers/restic/save-files.js';
+import { conflict, publicMessageOf } from '@incus/base/fault.js';
 import { hasDisk } from '../core/subjects.js';
 import type { BackupOrder } from '../core/work-order.js';
 import { whenUnlocked } from './answering.js';
 import { DiskBackups } from './disk-backups.js';
-import { FileBackups, type FileSources, HeldTooLong } from './file-backups.js';
+import { FileBackups, type FileSources, HeldTooLong, type StillFiles } from './file-backups.js';
 import { SetInstant, type Stored } from './set-instant.js';
 import type { Member, SetPlan } from './set-plan.js';
 import { SubjectDescriptions } from './subject-descriptions.js';
+
+/** Gets what a failed attempt has stored. */
+type Discard = (ids: readonly string[]) => Promise<void>;
 
 /** Stores an instance and its volumes as they were at one instant. A volume by itself is a set of one. */
 @Injectable()
@@ -19,18 +22,38 @@ export class SetBackups {
     @Inject(DiskBackups) private readonly disks: DiskBackups,
   ) {}
 
-  /** @param discard Gets what a failed attempt has stored. */
-  async save(plan: SetPlan, order: BackupOrder, discard: (ids: readonly string[]) => Promise<void>): Promise<readonly Stored[]> {
+  /**
+   * The root disks of the other services of a stack follow one by one, so that each waits only for its own. The data stays if one fails.
+   * @returns The subject of the job comes last.
+   */
+  async save(plan: SetPlan, order: BackupOrder, discard: Discard): Promise<readonly Stored[]> {
+    const main = await this.saveInstant(plan, order, discard);
+    const stored = main.stored.toSorted((a, b) => plan.members.indexOf(a.member) - plan.members.indexOf(b.member));
+    const omissions = [stored.at(-1)?.omission];
+    for (const name of plan.stack?.services.filter((one) => one !== plan.members.at(-1)?.subject.name) ?? []) {
+      const member = plan.stack?.companions.find(({ subject }) => subject.name === name);
+      try {
+        if (member === undefined) throw conflict('It is on a different member');
+        stored.unshift(...(await this.saveInstant({ members: [member], leftOut: [] }, order, discard, main)).stored);
+      } catch (error) {
+        if (error instanceof IncompleteSnapshot) await discard([error.id]);
+        omissions.push(`The backup lacks the service ${name}: ${publicMessageOf(error)}`);
+      }
+    }
+    return stored.map((one) => (one === stored.at(-1) ? { ...one, omission: omissions.filter(Boolean).join('. ') } : one));
+  }
+
+  private async saveInstant(plan: SetPlan, order: BackupOrder, discard: Discard, main?: SetInstant): Promise<SetInstant> {
     const sources = await this.files.sourcesOf(plan.members);
     const isHeld = sources.inPlace.length > 0 || plan.members.some(({ subject }) => hasDisk(subject));
-    const attempt = (from: FileSources): Promise<readonly Stored[]> => {
-      const once = async (): Promise<readonly Stored[]> => {
-        const instant = new SetInstant(plan, this.descriptions);
+    const attempt = (from: FileSources): Promise<SetInstant> => {
+      const once = async (): Promise<SetInstant> => {
+        const instant = new SetInstant(plan, this.descriptions, main);
         await this.saveAll(instant, from, order).catch(async (error: unknown) => {
           await discard(instant.stored.map(({ id }) => id));
           throw error;
         });
-        return instant.stored;
+        return instant;
       };
       return isHeld ? whenUnlocked(order, once) : once();
     };
@@ -44,7 +67,7 @@ export class SetBackups {
   }
 
   private async saveAll(instant: SetInstant, sources: FileSources, order: BackupOrder): Promise<void> {
-    const captures = new Map<Member, Capture>();
+    const captures = new Map<Member, StillFiles>();
     const files = {
       atInstant: (): Promise<void> => this.files.atInstant(instant, sources, order, captures),
       save: (held: BackupOrder): Promise<void> => this.files.saveCaptures(instant, captures, held),

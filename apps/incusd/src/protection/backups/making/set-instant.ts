@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import type { SnapshotLabels } from '@incus/drivers/restic/restic-snapshots.js';
 import type { SavedSnapshot } from '@incus/drivers/restic/save-files.js';
 import { clock } from '../../../core/clock.js';
-import { setTags, volumeTags } from '../core/backup-labels.js';
+import { setTags, stackTag, volumeTags } from '../core/backup-labels.js';
 import type { Subject } from '../core/subjects.js';
 import type { Member, SetPlan } from './set-plan.js';
 import type { Description, SubjectDescriptions } from './subject-descriptions.js';
@@ -20,9 +20,11 @@ export class SetInstant {
   private readonly id = randomUUID();
   private readonly described = new Map<Member, Description>();
 
+  /** @param main For a further service of a stack: the attempt that has stored the data. */
   constructor(
     readonly plan: SetPlan,
     private readonly descriptions: SubjectDescriptions,
+    private readonly main?: SetInstant,
   ) {}
 
   get subjects(): Subject[] {
@@ -31,23 +33,38 @@ export class SetInstant {
 
   /** Call it while holding the locks. @throws Fault `conflict` if a member is gone */
   take(): void {
-    const { members, leftOut } = this.plan;
-    this.time = clock.timestamp();
-    const volumes = members.flatMap(({ disk, series, subject: { pool, name } }) => (disk ? [{ ...disk, pool, name, series }] : []));
-    for (const member of members) {
-      const { labels, ...rest } = this.descriptions.of(member.subject, member.series);
-      const own = member.subject.kind === 'instance' ? volumeTags(volumes, leftOut) : [];
-      const tags = [...labels.tags, ...(volumes.length === 0 ? [] : setTags(this.id, this.time)), ...own];
-      this.described.set(member, { ...rest, labels: { ...labels, tags } });
+    const { id, plan } = this.main ?? this;
+    this.time = this.main?.time ?? clock.timestamp();
+    const common = plan.members.length > 1 || plan.stack !== undefined ? setTags(id, this.time) : [];
+    for (const member of this.plan.members) {
+      const { labels, index, ...rest } = this.descriptions.ofMember(member);
+      const isInstance = member.subject.kind === 'instance' && member.host === undefined;
+      const tags = [...labels.tags, ...common, ...(isInstance ? instanceTags(plan, member.subject.id) : [])];
+      const definition = isInstance ? (plan.stack?.definition ?? '') : '';
+      this.described.set(member, { ...rest, index: index + definition, labels: { ...labels, tags } });
     }
   }
 
   /** Before the instant, as the member is now. */
   of(member: Member): Description {
-    return this.described.get(member) ?? this.descriptions.of(member.subject, member.series);
+    return this.described.get(member) ?? this.descriptions.ofMember(member);
   }
 
   add(member: Member, saved: SavedSnapshot): void {
     this.stored.push({ ...saved, member, labels: this.of(member).labels, time: this.time });
   }
+}
+
+/** The disk of a different service is named `SERVICE.DEVICE`. */
+function instanceTags({ members, leftOut, stack }: SetPlan, instanceId: number): string[] {
+  const volumes = members.flatMap(({ mounts, host, series, subject: { pool, name } }) => {
+    const own = mounts.filter(({ instance }) => instance.id === instanceId);
+    const mount = own.find(({ isDependent }) => isDependent) ?? own[0] ?? mounts[0];
+    if (mount === undefined) return [];
+    const device = own.length > 0 ? mount.device : `${mount.instance.name}.${mount.device}`;
+    const part = { device, dependent: own.length > 0 && mount.isDependent, pool, name, series };
+    return [host === undefined ? part : { ...part, name: host.name, path: host.path, file: host.isFile }];
+  });
+  const series = members.at(-1)?.series ?? '';
+  return [...volumeTags(volumes, leftOut), ...(stack ? [stackTag({ name: stack.name, series, services: [...stack.services] })] : [])];
 }

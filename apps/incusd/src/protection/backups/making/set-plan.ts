@@ -1,51 +1,106 @@
-import type { BackupVolume } from '@incus/api/storage/backup-repository.js';
+import type { View } from '@incus/db/store/store.types.js';
 import { findBackupJob } from '@incus/db/repositories/backups/backup-jobs.repository.js';
-import type { View } from '@incus/db/store/store.js';
-import { demandBackupsOf, isGiven, requireGiven } from '../core/backup-rights.js';
-import { isInSet, volumesOfSet } from '../core/set-members.js';
-import { type Subject, volumeSubject } from '../core/subjects.js';
+import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volume-rows.js';
+import { isHostDataDisk, STACK_SET_PREFIX } from '@incus/api/server/stack.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { type Mount, mountsOf, stackOf } from '../../../projects/sets/workloads.js';
+import { hasDisk, instanceSubject, type Subject, volumeSubject } from '../core/subjects.js';
 import type { WorkOrder } from '../core/work-order.js';
+import { hasStackBackups, holdsStack, instancesOfSet, isInSet, mountsOfSet, volumesIn } from '../core/set-members.js';
+import { demandBackupsOf, isGiven, objectOf, requireGiven } from '../core/backup-rights.js';
+import { includedPaths, isAtOrBelow, sourceOf, uncoveredPaths } from '../core/host-data.js';
+import type { Caller } from '../../../core/access/caller.js';
+import { may } from '../../../core/access/authorizer.js';
+import { stackSetOf } from '../../../projects/sets/stack-services.js';
+import { definitionLine } from '../core/stack-definition.js';
 
-/** An instance or a volume that is backed up. */
+/** An instance, a volume or a path of the host that is backed up. */
 export interface Member {
+  /** Of a host path: the instance of the set. */
   readonly subject: Subject;
   readonly series: string;
   /** The ID of its last backup. */
   readonly parent: string | undefined;
   /** When that began, unless an attempt has failed since. */
   readonly previousAt: string | undefined;
-  /** Of a volume in the set of an instance. */
-  readonly disk?: Pick<BackupVolume, 'device' | 'dependent'> | undefined;
+  /** The disks by which a volume or a host path belongs to the set of an instance. */
+  readonly mounts: readonly Mount[];
+  readonly host?: HostSource;
+}
+
+export interface HostSource {
+  readonly path: string;
+  readonly isFile: boolean;
+  /** Of the volume that it is stored as. */
+  readonly name: string;
 }
 
 export interface SetPlan<M = Member> {
   /** The subject of the job comes last: its backup says which others belong to it. */
   readonly members: readonly M[];
-  /** As `POOL/NAME`. */
+  /** Volumes as `POOL/NAME`, and host paths. */
   readonly leftOut: readonly string[];
+  readonly stack?: StackPlan<M> | undefined;
 }
 
-/** @throws Fault `forbidden` if the caller may not back up one of the volumes */
-export function planSet(
-  view: View,
-  subject: Subject,
-  { caller, repository }: Pick<WorkOrder, 'caller' | 'repository'>,
-): SetPlan<Omit<Member, 'series'>> {
-  const memberOf = (one: Subject, disk?: Member['disk']): Omit<Member, 'series'> => {
-    const job = findBackupJob(view, { repositoryId: repository.id, kind: one.kind, objectId: one.id });
-    return { subject: one, disk, parent: job?.backup || undefined, previousAt: (job?.error === '' && job.succeededAt) || undefined };
-  };
-  if (subject.kind === 'volume') return { members: [memberOf(subject)], leftOut: [] };
-  const attached = volumesOfSet(view, subject.instance);
-  const wanted = attached.filter((one) => isInSet(subject.instance, one, caller === undefined));
+export interface StackPlan<M> {
+  readonly name: string;
+  /** See `definitionLine`. */
+  readonly definition: string;
+  /** The names of all its instances, in the order in which they start. */
+  readonly services: readonly string[];
+  /** The other services whose root disks are backed up. */
+  readonly companions: readonly M[];
+}
+
+type Order = Pick<WorkOrder, 'caller' | 'repository'>;
+type Planned = Omit<Member, 'series'>;
+
+function memberOf(view: View, { repository }: Order, subject: Subject, mounts: readonly Mount[] = []): Planned {
+  const job = findBackupJob(view, { repositoryId: repository.id, kind: subject.kind, objectId: subject.id });
+  return { subject, mounts, parent: job?.backup || undefined, previousAt: (job?.error === '' && job.succeededAt) || undefined };
+}
+
+/** @returns Also the host paths to include, with their disks. @throws Fault `forbidden` if the caller may not back up one of the volumes */
+export function planSet(view: View, subject: Subject, order: Order): SetPlan<Planned> & { readonly paths: ReadonlyMap<string, Mount[]> } {
+  if (subject.kind === 'volume') return { members: [memberOf(view, order, subject)], leftOut: [], paths: new Map() };
+  const { caller, repository } = order;
+  const mounts = mountsOfSet(view, subject.instance);
+  const wanted = volumesIn(mounts).filter((one) => isInSet(subject.instance, one, caller === undefined));
   if (caller !== undefined)
     for (const { volume } of wanted) {
       demandBackupsOf(caller, { ...volume, type: 'custom' });
       requireGiven(view, volume.project, repository.name);
     }
-  const taken = wanted.filter(({ volume }) => isGiven(view, volume.project, repository.name));
+  const taken = wanted.map(({ volume }) => volume).filter(({ project }) => isGiven(view, project, repository.name));
+  const disksOf = ({ id }: StorageVolumeRecord): Mount[] => mounts.filter(({ volume }) => volume?.id === id);
+  const readable = mounts.filter(({ instance }) => !hasDisk(subject) && mayBackUp(caller, instance));
+  const paths = includedPaths(view, readable);
+  const onHost = mounts.filter(({ disk }) => isHostDataDisk(disk));
+  const everywhere = instancesOfSet(view, subject.instance).flatMap((one) => mountsOf(view, one));
+  const others = volumesIn(everywhere).filter(({ volume }) => !taken.some(({ id }) => id === volume.id));
   return {
-    members: [...taken.map(({ volume, ...disk }) => memberOf(volumeSubject(view, volume), disk)), memberOf(subject)],
-    leftOut: attached.filter((one) => !taken.includes(one)).map(({ volume }) => `${volume.pool}/${volume.name}`),
+    members: [...taken.map((one) => memberOf(view, order, volumeSubject(view, one), disksOf(one))), memberOf(view, order, subject)],
+    paths: new Map(paths.map((path) => [path, onHost.filter((mount) => isAtOrBelow(sourceOf(mount), path))])),
+    leftOut: [...others.map(({ volume }) => `${volume.pool}/${volume.name}`), ...uncoveredPaths(everywhere, paths)],
+    stack: planStack(view, subject.instance, order),
+  };
+}
+
+const mayBackUp = (caller: Caller | undefined, instance: InstanceRecord): boolean =>
+  caller === undefined || may(caller, 'can_manage_backups', objectOf(instanceSubject(instance)));
+
+function planStack(view: View, instance: InstanceRecord, order: Order): StackPlan<Planned> | undefined {
+  const set = holdsStack(instance) && hasStackBackups(view) ? stackSetOf(view, instance) : undefined;
+  if (set === undefined) return undefined;
+  const services = stackOf(view, instance);
+  // The definition has the secrets of all services.
+  if (!services.every((one) => mayBackUp(order.caller, one))) return undefined;
+  const companions = services.filter(({ id, nodeId }) => id !== instance.id && nodeId === instance.nodeId);
+  return {
+    name: set.slice(STACK_SET_PREFIX.length),
+    definition: definitionLine(view, instance, set),
+    services: services.map(({ name }) => name),
+    companions: companions.map((one) => memberOf(view, order, instanceSubject(one))),
   };
 }

@@ -14,10 +14,12 @@ import { PoolMounts } from '../../../storage/pools/pool-mounts.js';
 import { describeVolume } from '../../../storage/volume-exports/volume-export-render.js';
 import { StoreOf } from '../../../core/store.port.js';
 import type { UsablePool } from '../../../storage/core/usable-pool.js';
-import { homeTag, labelsOf } from '../core/backup-labels.js';
+import { homeTag, labelsOf, pathTag } from '../core/backup-labels.js';
 import { findSubject, shownName, type Subject } from '../core/subjects.js';
 import { describeReferences } from '../../../instances/exports/export-references.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { HostSource, Member } from './set-plan.js';
 
 export interface Description {
   readonly subject: Subject;
@@ -26,6 +28,8 @@ export interface Description {
   readonly labels: SnapshotLabels;
   /** `index.yaml`, as in an export without snapshots. */
   readonly index: string;
+  /** Set for a path of the host. `subject`, `volume` and `pool` are then those of the set's instance. */
+  readonly host?: HostSource & { readonly writers: readonly InstanceRecord[] };
 }
 
 /** What a backup says about its instance or volume. */
@@ -38,6 +42,24 @@ export class SubjectDescriptions {
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
   ) {}
+
+  ofMember({ subject, series, host, mounts }: Member): Description {
+    const described = this.of(subject, series);
+    if (host === undefined) return described;
+    const { name, path } = host;
+    const volume = { ...described.volume, type: 'custom', name, config: {}, description: `Restored from ${path}` } as const;
+    return this.store.readNow((view) => {
+      const { tags } = labelsOf(volume, series, this.thisMember.name);
+      const home = homeTag({ cluster: this.store.cluster, projectId: getProject(view, subject.project).id });
+      const config = describeVolume(view, volume, false);
+      return {
+        ...described,
+        host: { ...host, writers: mounts.filter(({ isWritable }) => isWritable).map(({ instance }) => instance) },
+        labels: { host: series, tags: [...tags, home, pathTag(path)] },
+        index: backupIndexYaml({ name, backend: 'dir', pool: volume.pool, snapshots: [], optimized: false, type: 'custom', config }),
+      };
+    });
+  }
 
   /** Of the subject as it is now. @throws Fault `conflict` when it is no longer here under this name */
   of(given: Subject, series = ''): Description {

@@ -50,8 +50,15 @@ export class SubjectHolds {
   }
 
   /** Runs `work` with the writers of the subjects frozen. Must be called inside {@link locked}. */
-  frozen<T>(caller: Caller | undefined, subjects: readonly Subject[], work: () => Promise<T>): Promise<T> {
-    const writers = new Map(subjects.flatMap((subject) => this.writers(subject).here).map((instance) => [instance.id, instance]));
+  frozen<T>(
+    caller: Caller | undefined,
+    subjects: readonly Subject[],
+    work: () => Promise<T>,
+    others: readonly InstanceRecord[],
+  ): Promise<T> {
+    const writers = new Map(
+      [...subjects.flatMap((subject) => this.writers(subject).here), ...others].map((instance) => [instance.id, instance]),
+    );
     const isLocked = ({ id }: InstanceRecord): boolean => subjects.some((one) => one.kind === 'instance' && one.id === id);
     const freeze = (instance: InstanceRecord, inner: () => Promise<T>): Promise<T> =>
       isLocked(instance)

@@ -12,6 +12,7 @@ import type { Caller } from '../../../core/access/caller.js';
 import { clock } from '../../../core/clock.js';
 import type { FoundBackup } from '../core/backup-catalog.js';
 import type { ResticRunner } from '../core/restic-runner.js';
+import { mountsPart, pathInPart } from '../core/host-data.js';
 import { describedInstance, partOf } from './backup-reading.js';
 
 export interface PulledFile {
@@ -56,12 +57,11 @@ async function locate(restics: ResticRunner, found: FoundBackup, path: string, c
     .map((disk) => ({ disk, at: posix.resolve('/', disk['path'] ?? '') }))
     .filter(({ at }) => `${inner}/`.startsWith(`${at}/`))
     .sort((a, b) => b.at.length - a.at.length);
-  const [name, ...directory] = (mount?.disk['source'] ?? '').split('/');
-  const volume = volumes.find((one) => one.pool === mount?.disk['pool'] && one.name === name);
+  const volume = volumes.find((one) => mountsPart(mount?.disk ?? {}, one));
   if (mount === undefined || volume === undefined) return { backup, inner, whole };
   if (volume.backup === '') throw notFound(`${quote(inner)} is in volume ${quote(volume.name)}, whose backup is gone or damaged`);
   const part = partOf(found, volume).backup;
-  return { backup: part, inner, whole: pathsOf(part, posix.join('/', ...directory, inner.slice(mount.at.length))).whole };
+  return { backup: part, inner, whole: pathsOf(part, posix.join('/', pathInPart(mount.disk, volume), inner.slice(mount.at.length))).whole };
 }
 
 const missing = (path: string): Fault => notFound(`The backup has no ${quote(path)}. Symbolic links in the path are not followed`);

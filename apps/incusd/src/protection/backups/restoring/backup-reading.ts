@@ -1,6 +1,6 @@
 /** The description and the content of a backup. Nothing in a repository is trusted. */
-import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
-import type { BackupVolume, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { Fault, faultFrom, invalid, notFound } from '@incus/base/fault.js';
+import type { BackupStack, BackupVolume, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { ReadIndex } from '@incus/drivers/documents/backup-index.js';
 import { readDocument } from '@incus/drivers/documents/read-document.js';
@@ -59,8 +59,26 @@ export const fillFrom =
     });
 
 /** The backup of a volume of a set. @throws Fault `forbidden` */
-export function partOf(found: FoundBackup, { backup: id, name }: BackupVolume): FoundBackup {
+export function partOf(found: FoundBackup, { backup: id, name, path }: BackupVolume): FoundBackup {
+  if (id === '') throw notFound(`The backup of ${quote(path ?? name)} at this instant is gone. Choose a different backup`);
   const backup: RepositoryBackup | undefined = found.reachable.find((one) => one.id === id);
   if (backup === undefined) throw new Fault('forbidden', `You may not use the backups of volume ${quote(name)}, which this backup holds`);
   return { ...found, backup };
 }
+
+/** @throws Fault `invalid` */
+export function stackOfBackup({ backup }: FoundBackup): BackupStack {
+  if (backup.stack === undefined)
+    throw invalid(`The backup holds no whole stack. Restore ${quote(backup.name)} by itself, and apply the file`);
+  return backup.stack;
+}
+
+/** The backups of the services of a set, in the order in which they start. @throws Fault `invalid`, `forbidden` */
+export const servicesOfBackup = (found: FoundBackup, warn: (text: string) => void): FoundBackup[] =>
+  stackOfBackup(found).services.flatMap(({ name, backup: id }) => {
+    const backup = found.reachable.find((one) => one.id === id);
+    if (backup !== undefined) return [{ ...found, backup }];
+    if (id !== '') throw new Fault('forbidden', `You may not use the backups of instance ${quote(name)}, which this backup holds`);
+    warn(`The backup lacks the service ${name}`);
+    return [];
+  });

@@ -1,15 +1,18 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
-import type { RepositoryBackupRestorePost } from '@incus/api/storage/backup-repository.js';
+import type { BackupVolume, RepositoryBackupRestorePost } from '@incus/api/storage/backup-repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { takeSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
 import { expand, findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { isCopyOfService } from '@incus/api/instances/copy-rules.js';
+import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import { isRootDisk } from '@incus/api/devices/devices.js';
 import { demandInProject } from '../../../core/access/authorizer.js';
 import { type Caller, link } from '../../../core/access/caller.js';
 import { InstanceImportService } from '../../../instances/exports/instance-import.service.js';
@@ -22,11 +25,20 @@ import type { FoundBackup } from '../core/backup-catalog.js';
 import { describedInstance, describedVolume, fillFrom, partOf, type RestoreWork, restoring } from './backup-reading.js';
 import { type ContinuedSeries, continuedBy, keptPolicy } from './continued-series.js';
 import { isArriving, type Place, planVolumes, type VolumeStep, withVolumes } from './set-volumes.js';
-import { asTrial, profilesOf, withoutSchedules } from './trial-instance.js';
+import { profilesOf, withoutSchedules } from './trial-instance.js';
 import { isInPool, isScratch } from '../core/subjects.js';
-import { withConfig } from '../../../instances/exports/import-overrides.js';
+import { asCopy, withConfig } from '../../../instances/exports/import-overrides.js';
 import { requireFreeName } from '../../../instances/create/new-instance-planner.js';
+import { leftOutText } from '../core/host-data.js';
 import { BucketRestores } from './bucket-restores.js';
+import { createPath, hasData, hostTargetOf } from './host-restores.js';
+
+export interface InstanceOptions {
+  /** For a service among others. It takes only the parts that it mounts, and notes their places here. */
+  readonly restored?: Map<string, Place>;
+  /** For a drill: the description of the copy. */
+  readonly trial?: DescribedBackup;
+}
 
 /** Creates instances and custom volumes from backups, through the gates of an import: nothing in a repository is trusted. */
 @Injectable()
@@ -63,22 +75,34 @@ export class BackupRestores {
     });
   }
 
-  /** With the volumes of its set. The caller's right to create it has been checked. @param isTrial It is cut off from everything. */
+  /** With the volumes of its set. The caller's right to create it has been checked. */
   async createInstance(
     caller: Caller,
     found: FoundBackup,
     post: RepositoryBackupRestorePost,
     work: RestoreWork,
-    isTrial = false,
+    { restored, trial }: InstanceOptions = {},
   ): Promise<void> {
     const [{ project }, { backup }, { name, pool }] = [caller, found, post];
-    const read = await describedInstance(found, work.signal);
-    const described = this.store.readNow((view) => (isTrial ? asTrial(view, project, read, backup) : withProfiles(read, post.profiles)));
+    const read = trial ?? (await describedInstance(found, work.signal));
+    const isCopy = trial === undefined && isCopyOfService({ ...read.config.container, name: backup.name }, name);
+    const described = withProfiles(isCopy ? asCopy(read) : read, post.profiles);
     const [keys, devices] = [post.config ?? {}, post.devices ?? {}];
-    const target = { project, name, nodeId: this.thisMember.id, pool: pool || backup.pool, devices };
+    const paths = trial === undefined ? this.hostTargets(caller, backup, devices, isCopy) : [];
+    const onHost = paths.map(({ part }) => part.series);
+    const target = {
+      project,
+      name,
+      nodeId: this.thisMember.id,
+      pool: pool || this.sparePool(project, backup),
+      devices,
+      isCopy,
+      restored,
+      onHost,
+    };
     const steps = this.store.readNow((view) => {
       requireFreeName(view, project, name);
-      return planVolumes(view, { backup, backups: found.contents.backups, described }, { ...target, mode: isTrial ? 'scratch' : 'new' });
+      return planVolumes(view, { backup, backups: found.contents.backups, described }, { ...target, mode: trial ? 'scratch' : 'new' });
     });
     const arriving = steps.filter(isArriving).map((step) => ({ ...step, source: partOf(found, step.part) }));
     const continued = this.store.readNow((view) => continuedBy(view, found, target));
@@ -91,6 +115,13 @@ export class BackupRestores {
       dependents.push({ ...dependent, volume: { ...dependent.volume, config: config ?? {} } });
     }
     await this.createOthers(caller, found, steps, work);
+    for (const { part, path } of paths.filter((one) => !restored?.has(one.part.series))) {
+      if (await hasData(path)) work.warn(`${path} is not restored, and keeps its present content`);
+      else await createPath(path, part, partOf(found, part), work);
+      restored?.set(part.series, part);
+    }
+    for (const { part, place } of steps) if (part.series !== '') restored?.set(part.series, place);
+    if (restored === undefined && backup.left_out?.length) work.warn(leftOutText(backup.left_out));
     const fillOf = (device?: string): Fill => {
       const isVm = backup.type === 'virtual-machine';
       const step = arriving.find(({ part }) => part.device === device);
@@ -110,15 +141,44 @@ export class BackupRestores {
   }
 
   /** Creates the volumes of a set that do not arrive with their instance, and names those that are not restored. */
-  async createOthers(caller: Caller, found: FoundBackup, steps: readonly VolumeStep[], work: RestoreWork): Promise<void> {
+  async createOthers(
+    caller: Caller,
+    found: FoundBackup,
+    steps: readonly VolumeStep[],
+    work: RestoreWork,
+    onCreated?: (place: Place) => void,
+  ): Promise<void> {
     for (const step of steps) {
       if (step.action === 'attach' && step.warning !== '') work.warn(step.warning);
       if (step.action !== 'create' || isArriving(step)) continue;
       this.demandNewVolumes(caller);
       await this.createVolume(caller, partOf(found, step.part), step.place, work);
+      onCreated?.(step.place);
+      if (step.part.path) work.warn(`The data of ${step.part.path} is now in volume ${step.place.pool}/${step.place.name}`);
     }
-    const { left_out: leftOut = [] } = found.backup;
-    if (leftOut.length > 0) work.warn(`The backup does not hold these attached volumes: ${leftOut.join(', ')}`);
+  }
+
+  /** The parts that go to paths of the host. Beside its original, an instance gets volumes unless the client names a path. */
+  private hostTargets(
+    caller: Caller,
+    backup: RepositoryBackup,
+    devices: DevicesMap,
+    isCopy: boolean,
+  ): { part: BackupVolume; path: string }[] {
+    return (backup.volumes ?? []).flatMap((part) => {
+      const options = devices[part.device];
+      if (options?.['type'] === 'none' || ((isCopy || (backup.owner && !backup.stack)) && !options?.['source'])) return [];
+      const path = this.store.readNow((view) => hostTargetOf(view, caller, part, options));
+      return path === undefined ? [] : [{ part, path }];
+    });
+  }
+
+  /** The pool that the root disk gets if the client names none. */
+  sparePool(project: string, { pool }: RepositoryBackup): string {
+    return this.store.readNow((view) => {
+      if (findStoragePool(view, this.thisMember.id, pool) !== undefined) return pool;
+      return Object.values(profilesOf(view, project, ['default'])[0]?.devices ?? {}).find(isRootDisk)?.['pool'] ?? pool;
+    });
   }
 
   private async createVolume(caller: Caller, found: FoundBackup, place: Place, work: RestoreWork): Promise<void> {

@@ -2,8 +2,10 @@ import { stripVTControlCharacters } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { healthCheckOf } from '@incus/api/instances/health-check.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
+import { Store } from '@incus/db/store/store.js';
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { clock } from '../../../core/clock.js';
 import { InstanceRuntime } from '../../../instances/core/instance-runtime.js';
@@ -11,8 +13,12 @@ import { HealthMonitor } from '../../../instances/health-checks/health-monitor.j
 import { InstancePowerService } from '../../../instances/lifecycle/instance-power.service.js';
 import { PLAIN_START } from '../../../instances/lifecycle/power-actions.js';
 import { SpecBuilder } from '../../../instances/spec/spec-builder.js';
+import { StoreOf } from '../../../core/store.port.js';
 
 const LOOK_MS = 500;
+
+/** What it means if the instance ends with status 0. */
+export type Ending = 'failure' | 'allowed' | 'expected';
 
 const failure = (message: string): Fault => new Fault('internal', `The restored instance ${message}`);
 
@@ -27,21 +33,30 @@ export class BootChecks {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(HealthMonitor) private readonly health: HealthMonitor,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @StoreOf private readonly store: Store,
   ) {}
 
   /** It must pass its health check. Without one, a VM's agent must answer, and a container must keep running. @throws Fault */
-  async boot(caller: Caller, instance: InstanceRecord, limitMs: number, signal: AbortSignal): Promise<void> {
+  async boot(caller: Caller, instance: InstanceRecord, limitMs: number, signal: AbortSignal, ending: Ending): Promise<void> {
+    signal.throwIfAborted();
+    if (this.runtime.isRunning(instance.id))
+      await this.power.apply(caller, instance, { ...PLAIN_START, action: 'stop', force: true }, signal);
     await this.power.apply(caller, instance, PLAIN_START, signal);
     const beganMs = performance.now();
     for (let wasGone = false; ; await clock.sleep(LOOK_MS, signal)) {
       // The guest is gone for a moment when it reboots.
       const isGone = !this.runtime.isRunning(instance.id) && !this.runtime.isBusy(instance.id);
+      if (isGone && wasGone && ending !== 'failure' && this.exitStatusOf(instance) === '0') return;
       if (isGone && wasGone) throw failure('stopped right after its start');
       wasGone = isGone;
-      const missing = await this.missing(instance);
+      const missing = ending === 'expected' ? 'it has not ended' : await this.missing(instance);
       if (missing === '' && performance.now() - beganMs >= this.shortestRunMs) return;
       if (missing !== '' && performance.now() - beganMs >= limitMs) throw failure(`did not come up within ${limitMs / 1000} s: ${missing}`);
     }
+  }
+
+  private exitStatusOf({ id }: InstanceRecord): string | undefined {
+    return this.store.readNow((view) => findInstanceById(view, id))?.config[EXIT_STATUS_KEY];
   }
 
   /** @returns Empty if it works. @throws Fault if it never will */

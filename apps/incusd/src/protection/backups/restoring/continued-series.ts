@@ -28,7 +28,7 @@ export function continuedBy(
   { project, name }: Pick<RepositoryBackup, 'project' | 'name'>,
 ): ContinuedSeries | undefined {
   const latest = contents.usable.findLast(({ series }) => series === backup.series);
-  if (latest === undefined || backup.owner) return undefined;
+  if (latest === undefined || backup.owner || backup.path) return undefined;
   const isOwn = latest.writer === (repository.config[WRITER_KEY] ?? '');
   const continues = isRecovering(view) || (isOwn && latest.project === project && latest.name === name);
   return continues ? { latest, finalKeep: finalKeepOf(view, backup.series) } : undefined;

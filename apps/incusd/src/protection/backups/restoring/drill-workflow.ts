@@ -4,6 +4,7 @@ import { type Peers, PeersOf } from '../../../core/member/peers.js';
 import type { WorkflowKind } from '../../../core/workflows/workflow-kind.js';
 import { Workflows } from '../../../core/workflows/workflows.js';
 import { ScratchInstances } from './scratch-instances.js';
+import { DrillSandboxes, type Sandbox } from './drill-sandboxes.js';
 
 type Trial = (name: string) => Promise<void>;
 
@@ -21,7 +22,10 @@ export class DrillWorkflow {
       {
         name: 'try',
         do: ({ state }, trial) => trial(state.name),
-        undo: ({ state }) => this.scratch.remove(state.name),
+        undo: async ({ state }) => {
+          await this.scratch.remove(state.name);
+          await this.sandboxes.remove(state.name);
+        },
         isTemporary: true,
       },
     ],
@@ -30,12 +34,14 @@ export class DrillWorkflow {
   constructor(
     @Inject(Workflows) private readonly workflows: Workflows,
     @Inject(ScratchInstances) private readonly scratch: ScratchInstances,
+    @Inject(DrillSandboxes) private readonly sandboxes: DrillSandboxes,
     @PeersOf private readonly peers: Peers,
   ) {}
 
-  run(project: string, trial: Trial): Promise<void> {
+  run(project: string, needsNetwork: boolean, work: (name: string, sandbox: Sandbox) => Promise<void>): Promise<void> {
     const name = `trial-${randomBytes(8).toString('hex')}`;
-    if (!this.peers.gate.has('workflows')) return this.scratch.withMarkerFile(name, trial);
+    if (!this.peers.gate.has('workflows')) return this.scratch.withMarkerFile(name, () => work(name, { project, network: undefined }));
+    const trial = async (): Promise<void> => work(name, await this.sandboxes.create(name, project, needsNetwork));
     return this.workflows.run(this.kind, { project, objects: () => [], state: { name }, context: undefined, request: trial });
   }
 }

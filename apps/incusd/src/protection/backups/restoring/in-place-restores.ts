@@ -3,25 +3,25 @@ import { invalid } from '@incus/base/fault.js';
 import type { RepositoryBackupRestorePost } from '@incus/api/storage/backup-repository.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { listSeriesHolders } from '@incus/db/repositories/backups/backup-series.repository.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
-import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { demand } from '../../../core/access/authorizer.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { InstanceReplacement } from '../../../instances/in-place/instance-replacement.js';
 import type { Operation } from '../../../core/operations/operation.js';
 import { OperationsService } from '../../../core/operations/operations.service.js';
-import { type NewContent, VolumeReplacements } from '../../../storage/volume-exports/volume-replacements.js';
 import { StoreOf } from '../../../core/store.port.js';
 import type { FoundBackup } from '../core/backup-catalog.js';
 import { objectOf } from '../core/backup-rights.js';
 import { holdersOf } from '../core/series.js';
-import { findSubject, resourcesOf, type Subject } from '../core/subjects.js';
-import { describedInstance, describedVolume, fillFrom, partOf, type RestoreWork, restoring } from './backup-reading.js';
-import { BackupRestores, checkRestore } from './backup-restores.js';
-import { planVolumes, withVolumes } from './set-volumes.js';
+import { findSubject, instanceSubject, resourcesOf, type Subject } from '../core/subjects.js';
+import { leftOutText } from '../core/host-data.js';
+import { restoring } from './backup-reading.js';
+import { checkRestore } from './backup-restores.js';
 import { RestoreWorkflow } from './restore-workflow.js';
+import { InPlaceWriter } from './in-place-writer.js';
+import { type InPlaceOrder, linesOfPlan, planInPlace } from './in-place-plan.js';
+import { keptName, whyNotKept } from './kept-data.js';
 
 /** Gives an instance or a custom volume the content of one of its backups. */
 @Injectable()
@@ -29,9 +29,8 @@ export class InPlaceRestores {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(OperationsService) private readonly operations: OperationsService,
-    @Inject(BackupRestores) private readonly restores: BackupRestores,
     @Inject(InstanceReplacement) private readonly instances: InstanceReplacement,
-    @Inject(VolumeReplacements) private readonly volumes: VolumeReplacements,
+    @Inject(InPlaceWriter) private readonly writer: InPlaceWriter,
     @Inject(RestoreWorkflow) private readonly workflow: RestoreWorkflow,
   ) {}
 
@@ -58,8 +57,7 @@ export class InPlaceRestores {
 
   /** Call it on the member that has the subject. */
   begin(caller: Caller, found: FoundBackup, post: RepositoryBackupRestorePost, subject: Subject): Operation {
-    const restarts = post.restart === true;
-    if (subject.kind === 'instance' && !restarts) this.instances.requireStopped(subject);
+    if (subject.kind === 'instance' && !post.restart) this.instances.requireStopped(subject);
     if (subject.kind === 'volume' && subject.volume.contentType === 'iso')
       throw invalid('An ISO volume cannot change. Restore it under a new name');
     return this.operations.begin(caller, {
@@ -67,41 +65,35 @@ export class InPlaceRestores {
       project: caller.project,
       resources: resourcesOf(subject),
       cancellable: true,
-      run: restoring(caller, found, (warning, work) => {
-        const replace = async (): Promise<void> =>
-          subject.kind === 'instance'
-            ? this.replaceInstance(warning, found, post, subject.instance, work)
-            : this.volumes.run(warning, await contentOf(found, subject.volume, work), work.signal);
-        return this.workflow.run(warning, { subject, restarts, replace, signal: work.signal });
-      }),
+      run: (operation, signal) =>
+        restoring(caller, found, (warning, work) => this.restore(operation, subject, { caller: warning, found, post, work }))(
+          operation,
+          signal,
+        ),
     });
   }
 
-  private async replaceInstance(
-    caller: Caller,
-    found: FoundBackup,
-    post: RepositoryBackupRestorePost,
-    instance: InstanceRecord,
-    work: RestoreWork,
-  ): Promise<void> {
-    const { backup, contents } = found;
-    const overrides = { config: post.config ?? {}, devices: post.devices ?? {} };
-    const described = await describedInstance(found, work.signal);
-    const target = { ...instance, pool: backup.pool, devices: overrides.devices, mode: instance.id };
-    const steps = this.store.readNow((view) => planVolumes(view, { backup, backups: contents.backups, described }, target));
-    const volumes: NewContent[] = [];
-    for (const step of steps.filter((one) => one.action === 'replace')) {
-      demand(caller, 'can_edit', objectOf({ ...step.volume, type: 'custom' }));
-      volumes.push(await contentOf(partOf(found, step.part), step.volume, work));
+  private async restore(operation: Operation, subject: Subject, order: InPlaceOrder): Promise<void> {
+    const { caller, found, post, work } = order;
+    const plan = await planInPlace(this.store, subject, order);
+    const restarted = post.restart ? plan.users : [];
+    for (const user of restarted) demand(caller, 'can_update_state', objectOf(instanceSubject(user)));
+    await this.writer.check(plan, order);
+    const suffix = post.discard ? undefined : keptName();
+    const obstacle = suffix && this.store.readNow((view) => whyNotKept(view, caller, plan));
+    const snapshot = obstacle ? undefined : suffix;
+    if (obstacle) work.warn(`No snapshot keeps the present data: ${obstacle}`);
+    if (found.backup.left_out?.length) work.warn(leftOutText(found.backup.left_out));
+    const swaps = plan.paths.map(({ swap }) => swap);
+    const kept = [...(snapshot ? [`the snapshots ${snapshot}`] : []), ...(suffix ? swaps.map(({ path }) => `${path}.${suffix}`) : [])].join(
+      ', ',
+    );
+    if (post.dry_run) {
+      const stops = restarted.map(({ name }) => `Stop instance ${name} if it runs, and start it again`);
+      return operation.updateMetadata({ plan: [...stops, ...(kept ? [`Keep the present data in ${kept}`] : []), ...linesOfPlan(plan)] });
     }
-    await this.restores.createOthers(caller, found, steps, work);
-    const fill = fillFrom(found, backup.type === 'virtual-machine', work);
-    await this.instances.run(caller, instance.id, { backup: withVolumes(described, steps), overrides, fill, volumes }, work.signal);
+    const replace = (): Promise<void> => this.writer.write(plan, order, snapshot);
+    await this.workflow.run(caller, { subject, restarted, swaps, suffix, replace, signal: work.signal });
+    if (kept !== '') operation.updateMetadata({ kept: `The former data is in ${kept}` });
   }
-}
-
-async function contentOf(found: FoundBackup, volume: StorageVolumeRecord, work: RestoreWork): Promise<NewContent> {
-  const { contentType } = (await describedVolume(found, work.signal)).config.volume;
-  if (contentType !== volume.contentType) throw invalid(`The backup of volume ${quote(volume.name)} has a different content type`);
-  return { volume, fill: fillFrom(found, contentType !== 'filesystem', work) };
 }

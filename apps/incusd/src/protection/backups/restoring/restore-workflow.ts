@@ -1,34 +1,45 @@
-import { Inject, Injectable } from '@nestjs/common';
-import { faultFrom, invalid, notFound } from '@incus/base/fault.js';
-import { isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
-import { quote } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import { Inject, Injectable } from '@nestjs/common';
+import { Store } from '@incus/db/store/store.js';
+import type { HeldObject } from '@incus/db/repositories/workflows/workflow-record.js';
+import { faultFrom, invalid, notFound } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
+import type { Subject } from '../core/subjects.js';
+import type { Workflow, WorkflowKind } from '../../../core/workflows/workflow-kind.js';
 import type { Caller } from '../../../core/access/caller.js';
+import { StoreOf } from '../../../core/store.port.js';
+import { ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
+import { Workflows } from '../../../core/workflows/workflows.js';
 import { InstanceRuntime } from '../../../instances/core/instance-runtime.js';
 import { InstancePowerService } from '../../../instances/lifecycle/instance-power.service.js';
 import { PLAIN_START } from '../../../instances/lifecycle/power-actions.js';
-import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
-import { StoreOf } from '../../../core/store.port.js';
-import type { Workflow, WorkflowKind } from '../../../core/workflows/workflow-kind.js';
-import { Workflows } from '../../../core/workflows/workflows.js';
-import type { Subject } from '../core/subjects.js';
+import { finishSwap, type PathSwap, removeStage } from './host-restores.js';
+import { keptName } from './kept-data.js';
 
 const SHUTDOWN_SECONDS = 120;
+const GENERATION_KEY = 'volatile.uuid.generation';
 
 interface RestoreState {
-  /** The ID of the instance, if the workflow stops it. */
-  readonly stopped?: number;
+  /** The IDs of the instances that the workflow stops, in the order in which they start. */
+  readonly stopped?: readonly number[];
+  /** The host paths follow the instance: they are swapped if it no longer has this generation. */
+  readonly paths?: { readonly swaps: readonly PathSwap[]; readonly id: number; readonly generation: string; readonly suffix?: string };
 }
 
-interface RestoreRequest {
+export interface RestoreRequest {
   readonly subject: Subject;
-  /** A running instance is stopped for the restore, and started again. */
-  readonly restarts: boolean;
-  /** One change of the engine, which takes effect whole or not at all. */
+  /** Those that run are stopped for the restore, and started again in this order. */
+  readonly restarted: readonly InstanceRecord[];
+  readonly swaps: readonly PathSwap[];
+  /** See `finishSwap`. */
+  readonly suffix: string | undefined;
+  /** Fills the stages of `swaps`, and replaces the subject and its volumes in one change of the engine. */
   readonly replace: () => Promise<void>;
   readonly signal: AbortSignal;
 }
+
+type Restore = Workflow<RestoreState, Caller>;
 
 /** The steps of a restore in place. */
 @Injectable()
@@ -48,7 +59,9 @@ export class RestoreWorkflow {
       },
       {
         name: 'replace',
-        do: (_, request) => request.replace(),
+        do: (workflow, request) => this.replace(workflow, request),
+        undo: (workflow) => this.settlePaths(workflow),
+        isTemporary: true,
       },
     ],
   };
@@ -67,31 +80,57 @@ export class RestoreWorkflow {
     return this.workflows.run(this.kind, { project: caller.project, objects: () => objects, signal, state: {}, context: caller, request });
   }
 
-  private async stop(workflow: Workflow<RestoreState, Caller>, { subject, restarts, signal }: RestoreRequest): Promise<void> {
-    if (subject.kind !== 'instance' || !restarts) return;
-    await workflow.hold([], { pausesRestarts: true });
-    const instance = this.findHere(subject.id);
-    if (instance === undefined) throw notFound(`Instance ${quote(subject.name)} was moved or deleted`);
-    if (!this.runtime.isRunning(instance.id) && !isBetweenRestarts(instance.config)) return;
-    if (instance.ephemeral)
-      throw invalid(`Instance ${quote(instance.name)} is ephemeral, so a stop would delete it. Restore it under a new name`);
-    await workflow.save({ stopped: instance.id });
-    // A cancel would end only the wait, and the guest would power off after the undo.
-    await this.power.apply(
-      workflow.context,
-      instance,
-      { ...PLAIN_START, action: 'stop', timeout: SHUTDOWN_SECONDS },
-      new AbortController().signal,
-    );
-    signal.throwIfAborted();
+  private async stop(workflow: Restore, { restarted, signal }: RestoreRequest): Promise<void> {
+    if (restarted.length === 0) return;
+    const held = restarted.map(({ id }): HeldObject => ({ type: 'instance', id }));
+    await workflow.hold(held, { pausesRestarts: true });
+    const running = restarted.flatMap(({ id, name }) => {
+      const instance = this.findHere(id);
+      if (instance === undefined) throw notFound(`Instance ${quote(name)} was moved or deleted`);
+      if (!this.runtime.isRunning(id) && !isBetweenRestarts(instance.config)) return [];
+      if (instance.ephemeral) throw invalid(`Instance ${quote(name)} is ephemeral, so a stop would delete it. Restore it under a new name`);
+      return [instance];
+    });
+    await workflow.save({ stopped: running.map(({ id }) => id) });
+    for (const instance of running.toReversed()) {
+      await this.shutDown(workflow.context, instance);
+      signal.throwIfAborted();
+    }
   }
 
-  private async startAgain({ state, context }: Workflow<RestoreState, Caller>): Promise<void> {
-    const instance = state.stopped === undefined ? undefined : this.findHere(state.stopped);
-    if (instance === undefined || this.runtime.isRunning(instance.id)) return;
-    await this.power.apply(context, instance, PLAIN_START, new AbortController().signal).catch((error: unknown) => {
-      throw faultFrom(`Instance ${quote(instance.name)} did not start again`, error);
+  /** It takes no signal: a cancel would end only the wait, and the guest would power off after the undo. */
+  private async shutDown(caller: Caller, instance: InstanceRecord): Promise<void> {
+    const stop = { ...PLAIN_START, action: 'stop', timeout: SHUTDOWN_SECONDS };
+    await this.power.apply(caller, instance, stop, new AbortController().signal).catch((error: unknown) => {
+      // A service may end by itself when a different one stops.
+      if (this.runtime.isRunning(instance.id)) throw error;
     });
+  }
+
+  private async replace(workflow: Restore, { subject: { id }, swaps, suffix, replace }: RestoreRequest): Promise<void> {
+    if (swaps.length > 0)
+      await workflow.save({ paths: { swaps, suffix, id, generation: this.findHere(id)?.config[GENERATION_KEY] ?? '' } });
+    await replace();
+  }
+
+  /** An instance that has run since a crash has written to the former content, which then stays beside the path in any case. */
+  private async settlePaths({ state: { paths } }: Restore): Promise<void> {
+    if (paths === undefined) return;
+    const isRestored = (this.findHere(paths.id)?.config[GENERATION_KEY] ?? paths.generation) !== paths.generation;
+    const suffix = paths.suffix ?? (this.runtime.isRunning(paths.id) ? keptName() : undefined);
+    for (const swap of paths.swaps) await (isRestored ? finishSwap(swap, suffix) : removeStage(swap));
+  }
+
+  /** One that fails to start does not keep the others down. */
+  private async startAgain({ state: { stopped = [] }, context }: Restore): Promise<void> {
+    const failures: Error[] = [];
+    for (const instance of stopped.flatMap((id) => this.findHere(id) ?? [])) {
+      if (this.runtime.isRunning(instance.id)) continue;
+      await this.power.apply(context, instance, PLAIN_START, new AbortController().signal).catch((error: unknown) => {
+        failures.push(faultFrom(`Instance ${quote(instance.name)} did not start again`, error));
+      });
+    }
+    if (failures[0] !== undefined) throw failures[0];
   }
 
   private findHere(id: number): InstanceRecord | undefined {

@@ -53,9 +53,9 @@ export class ScratchInstances {
   async remove(name: string): Promise<void> {
     const left = async (kind: string) =>
       (await this.store.read(listSeriesHolders)).filter((one) => one.kind === kind && isScratch(one) && one.name.startsWith(name));
-    for (const { id } of await left('instance')) {
+    for (const { id } of (await left('instance')).toSorted((a, b) => b.id - a.id)) {
       const instance = this.store.readNow((view) => findInstanceById(view, id));
-      if (instance?.name !== name) continue;
+      if (instance === undefined) continue;
       const kill = { ...PLAIN_START, action: 'stop', force: true };
       if (this.runtime.isRunning(id)) await this.power.apply(undefined, instance, kill, new AbortController().signal);
       await this.deletion.remove(undefined, instance);

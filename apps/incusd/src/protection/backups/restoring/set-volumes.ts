@@ -1,10 +1,11 @@
 /** Decides what a restore does with the volumes of an instance. It only reads the database. */
-import { notFound } from '@incus/base/fault.js';
+import { join } from 'node:path';
+import { conflict, notFound } from '@incus/base/fault.js';
 import { dependentDisks } from '@incus/api/devices/devices.js';
 import type { BackupVolume, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { isVolumeDisk, namesVolume, volumeNameOf, withVolume } from '@incus/db/repositories/admission/disk-volumes.js';
+import { volumeNameOf, withVolume } from '@incus/db/repositories/admission/disk-volumes.js';
 import { findSeries, listSeriesHolders } from '@incus/db/repositories/backups/backup-series.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { ownerOfDependent, withoutDependentKey } from '@incus/db/repositories/storage/dependent-volumes.js';
@@ -13,7 +14,9 @@ import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositor
 import { attachmentsOf } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { View } from '@incus/db/store/store.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
+import { isRecovering } from '@incus/db/repositories/backups/backup-recovery.repository.js';
 import { holdersOf } from '../core/series.js';
+import { mountsPart, pathInPart } from '../core/host-data.js';
 
 export interface SetTarget {
   readonly project: string;
@@ -25,6 +28,14 @@ export interface SetTarget {
   readonly devices: DevicesMap;
   /** `scratch`: all volumes are created, under names of their own. A number: the ID of the instance that is restored in place. */
   readonly mode: 'new' | 'scratch' | number;
+  /** In place: the IDs of the services of its stack, whose volumes go back too. */
+  readonly services?: readonly number[];
+  /** It is a second instance of a service, and gets volumes of its own. */
+  readonly isCopy?: boolean;
+  /** For a service among others: where those before it have put the parts of the set, by their series. */
+  readonly restored?: ReadonlyMap<string, Place> | undefined;
+  /** The series of the host paths that go to the host. The others become volumes. */
+  readonly onHost?: readonly string[];
 }
 
 export interface Place {
@@ -54,7 +65,10 @@ export function planVolumes(
   const find = (place: Place) => findStorageVolume(view, { ...place, project, type: 'custom', nodeId: target.nodeId });
   return partsOf(backup, described).flatMap((part, index): VolumeStep[] => {
     const { type = 'disk', ...options } = target.devices[part.device] ?? {};
-    if (type !== 'disk') return [];
+    if (type !== 'disk' || (part.path && (typeof target.mode === 'number' || target.onHost?.includes(part.series)))) return [];
+    if ((target.isCopy || target.restored || part.path) && !isMounted(part, described)) return [];
+    const place = target.restored?.get(part.series);
+    if (place !== undefined) return [{ part, place, isDependent: false, action: 'attach', warning: '' }];
     const pool = options['pool'] ?? (findStoragePool(view, target.nodeId, part.pool) === undefined ? target.pool : part.pool);
     const wanted = { pool, name: options['source'] === undefined ? part.name : volumeNameOf(options) };
     const isNamed = options['source'] !== undefined || options['pool'] !== undefined;
@@ -64,6 +78,8 @@ export function planVolumes(
     const living = holder?.kind === 'volume' && find(holder)?.id === holder.id ? find(holder) : undefined;
     const facts = { view, part, find, wanted, isNamed, living, target };
     if (target.mode !== 'new') return [inPlace(facts, target.mode)];
+    if (target.restored && living === undefined && part.series !== '' && find(wanted) !== undefined)
+      throw conflict(`Volume ${quote(wanted.name)} exists, and is not the one that the backup was made of. Rename or delete it`);
     const createdAt = described.config.dependents?.find((one) => one.pool.name === part.pool && one.volume.name === part.name)?.volume
       .createdAt;
     return [beside(facts, createdAt, (backup.left_out ?? []).includes(`${part.pool}/${part.name}`))];
@@ -123,12 +139,14 @@ function beside(facts: Facts, createdAt: string | undefined, isLeftOut: boolean)
   const isUsable = (volume: StorageVolumeRecord): boolean =>
     ownerOfDependent(view, volume) === undefined && (isNamed || part.backup === '' || isRelated(volume));
   const first = living ?? find(wanted);
-  const place = first === undefined || isNamed ? wanted : isUsable(first) ? first : spareOf(facts);
+  const usual = first === undefined || isNamed ? wanted : isUsable(first) ? first : spareOf(facts);
+  const place = facts.target.isCopy && !isNamed && part.backup !== '' ? spareOf(facts) : usual;
   const volume = find(place);
   if (volume !== undefined && isUsable(volume)) {
     // As in a recovery, which restores the volumes first.
     const isFresh =
-      findSeries(view, { kind: 'volume', id: volume.id })?.restoredFrom === part.backup && attachmentsOf(view, volume).length === 0;
+      findSeries(view, { kind: 'volume', id: volume.id })?.restoredFrom === part.backup &&
+      (isRecovering(view) || attachmentsOf(view, volume).length === 0);
     const isCurrent = part.backup === '' ? part.series === '' : isFresh;
     return {
       part,
@@ -142,7 +160,7 @@ function beside(facts: Facts, createdAt: string | undefined, isLeftOut: boolean)
   return created(part, place, part.dependent);
 }
 
-/** A volume that other instances use is theirs too, and is left alone. */
+/** A volume that instances outside its stack use is theirs too, and is left alone. */
 function inPlace(facts: Facts, instanceId: number): VolumeStep {
   const { view, part, find, wanted, isNamed, living } = facts;
   const volume = living ?? (isNamed || part.series === '' ? find(wanted) : undefined);
@@ -153,17 +171,29 @@ function inPlace(facts: Facts, instanceId: number): VolumeStep {
     place,
     isDependent: part.dependent && (part.series === '' || (living && ownerOfDependent(view, living))?.id === instanceId),
   };
-  if (living === undefined || attachmentsOf(view, living).some(({ instance }) => instance.id !== instanceId))
+  if (
+    living === undefined ||
+    attachmentsOf(view, living).some(({ instance }) => !(facts.target.services ?? [instanceId]).includes(instance.id))
+  )
     return { ...common, action: 'attach', warning: notRestored(part, place) };
   if (part.backup === '') throw notFound(`The backup of volume ${quote(part.name)} at this instant is gone. Choose a different backup`);
   return living.contentType === 'iso' ? { ...common, action: 'attach', warning: '' } : { ...common, action: 'replace', volume: living };
+}
+
+export const isMounted = (part: BackupVolume, { config }: DescribedBackup): boolean =>
+  Object.values(config.container.expandedDevices).some((disk) => mountsPart(disk, part));
+
+function asVolumeDisk(disk: ConfigMap, { part, place }: VolumeStep): ConfigMap {
+  const { path = '', readonly } = disk;
+  return { type: 'disk', path, pool: place.pool, source: join(place.name, pathInPart(disk, part)), ...(readonly ? { readonly } : {}) };
 }
 
 /** The description with each disk naming the volume that it gets. `dependents` has only those that are created with the instance. */
 export function withVolumes(described: DescribedBackup, steps: readonly VolumeStep[]): DescribedBackup {
   const { container, dependents = [], references = [] } = described.config;
   const follow = (disk: ConfigMap): ConfigMap => {
-    const step = isVolumeDisk(disk) ? steps.find(({ part }) => namesVolume(disk, part)) : undefined;
+    const step = steps.find(({ part }) => mountsPart(disk, part));
+    if (step?.part.path) return asVolumeDisk(disk, step);
     return step === undefined ? disk : withVolume(step.isDependent ? disk : withoutDependentKey(disk), step.place);
   };
   const devices = Object.fromEntries(Object.entries(container.devices).map(([name, device]) => [name, follow(device)]));

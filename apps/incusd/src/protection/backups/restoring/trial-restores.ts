@@ -1,12 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { notFound, publicMessageOf } from '@incus/base/fault.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import { quote } from '@incus/api/values/go-text.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { findInstance, getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { failedBy } from '@incus/drivers/restic/restic-complaints.js';
+import { volumeDisks } from '@incus/db/repositories/admission/disk-volumes.js';
+import { APPLY_KEYS } from '@incus/api/server/apply.js';
 import { type Caller, daemonIn } from '../../../core/access/caller.js';
-import { isStartProtected } from '../../../instances/core/security-keys.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { BackupCatalog, type FoundBackup } from '../core/backup-catalog.js';
 import { isComplete, isDamaged } from '../core/repository-contents.js';
@@ -14,13 +15,19 @@ import { requireLayout } from '../core/backup-labels.js';
 import { isInPool, type Subject } from '../core/subjects.js';
 import type { WorkOrder } from '../core/work-order.js';
 import { Findings } from '../jobs/job-claims.js';
+import { readDefinition } from '../core/stack-definition.js';
 import { BackupRestores } from './backup-restores.js';
 import { BootChecks } from './boot-checks.js';
 import { DrillWorkflow } from './drill-workflow.js';
+import { DrillSpace } from './drill-space.js';
+import { describedInstance, type RestoreWork, servicesOfBackup } from './backup-reading.js';
+import { bootCopies, type TrialCopy } from './drill-boots.js';
+import { asTrial, type TrialPlace } from './trial-instance.js';
+import type { Place } from './set-volumes.js';
 
 const BOOT_SECONDS = 300;
 
-/** Restores a backup with its set into a scratch instance, boots it, and deletes it. */
+/** Restores a backup with its set into scratch instances, boots them, and deletes them. */
 @Injectable()
 export class TrialRestores {
   constructor(
@@ -29,6 +36,7 @@ export class TrialRestores {
     @Inject(BackupRestores) private readonly restores: BackupRestores,
     @Inject(DrillWorkflow) private readonly drills: DrillWorkflow,
     @Inject(BootChecks) private readonly boots: BootChecks,
+    @Inject(DrillSpace) private readonly space: DrillSpace,
   ) {}
 
   /** For each instance of the caller's project, also for a deleted one, the backup that a restore would take. @throws NewerFormat */
@@ -62,22 +70,55 @@ export class TrialRestores {
     }
   }
 
-  /** In the caller's project, on this member. @returns What was not tested. @throws Fault when a step fails */
-  async try(caller: Caller, found: FoundBackup, { progress, signal }: WorkOrder): Promise<string> {
-    const { owner, left_out: leftOut = [] } = found.backup;
+  /** On this member. @returns What was not tested. @throws Fault when a step fails */
+  async try(caller: Caller, found: FoundBackup, { progress, signal: cancel }: WorkOrder): Promise<string> {
+    const { owner, stack, volumes = [], left_out: leftOut = [] } = found.backup;
     const timeout =
       owner && this.store.readNow((view) => findInstance(view, owner.project, owner.name))?.expandedConfig['backups.drill.timeout'];
-    let untested = leftOut.length === 0 ? '' : `It ran without these volumes, which its backup does not hold: ${leftOut.join(', ')}`;
-    await this.drills.run(caller.project, async (name) => {
-      await this.restores.createInstance(caller, found, { name, pool: '' }, { progress, signal, warn: () => undefined }, true);
+    const notes = leftOut.length === 0 ? [] : [`It ran without these volumes, which its backup does not hold: ${leftOut.join(', ')}`];
+    const services = stack === undefined ? [found] : servicesOfBackup(found, (text) => notes.push(text));
+    const parts = found.contents.backups.filter(({ id }) => volumes.some(({ backup }) => backup === id));
+    await this.space.during([...services.map(({ backup }) => backup), ...parts], cancel, (signal) =>
+      this.drills.run(caller.project, services.length > 1, async (name, sandbox) => {
+        const actor = sandbox.project === caller.project ? caller : daemonIn(sandbox.project, signal);
+        const names = new Map(services.map(({ backup }, index) => [backup.name, services.length === 1 ? name : `${name}-${index}`]));
+        const place = { project: caller.project, network: sandbox.network, names };
+        const copies = await this.createCopies(actor, found, services, place, { progress, signal, warn: () => undefined });
+        const untested = await bootCopies(copies, ({ instance, original }, ending) => {
+          progress.say(`Starting a copy of ${original.name}`);
+          return this.boots.boot(actor, instance, Number(timeout || BOOT_SECONDS) * 1000, signal, ending);
+        });
+        signal.throwIfAborted();
+        notes.push(...untested);
+      }),
+    );
+    return notes.join('. ');
+  }
+
+  /** @returns Those to start: a service that was stopped in a running stack is only restored. */
+  private async createCopies(
+    caller: Caller,
+    found: FoundBackup,
+    services: readonly FoundBackup[],
+    place: TrialPlace,
+    work: RestoreWork,
+  ): Promise<TrialCopy[]> {
+    const written = found.backup.stack === undefined ? {} : (await readDefinition(found, work.signal)).written;
+    const restored = services.length > 1 ? new Map<string, Place>() : undefined;
+    const copies: TrialCopy[] = [];
+    for (const service of services) {
+      const { backup } = service;
+      const name = place.names.get(backup.name) ?? '';
+      const original = await describedInstance(service, work.signal);
+      const trial = this.store.readNow((view) => asTrial(view, place, original, backup));
+      const pool = this.restores.sparePool(place.project, backup);
+      await this.restores.createInstance(caller, service, { name, pool }, work, { trial, restored });
       const instance = await this.store.read((view) => getInstance(view, caller.project, name));
-      if (isStartProtected(instance)) {
-        untested = 'It was restored, but not started: it has start protection';
-        return;
-      }
-      progress.say(`Starting a copy of ${(owner ?? found.backup).name}`);
-      await this.boots.boot(caller, instance, Number(timeout || BOOT_SECONDS) * 1000, signal);
-    });
-    return untested;
+      const hasData = volumeDisks(instance.devices).some(([, disk]) => !isTrue(disk['readonly']));
+      const runsOnce = written[instance.config[APPLY_KEYS.set]?.split(' ').at(-1) ?? '']?.runsOnce === true;
+      copies.push({ instance, original, runsOnce, isDecisive: hasData || backup.id === found.backup.id });
+    }
+    const hasRun = ({ original }: TrialCopy): boolean => original.config.container.config['volatile.last_state.power'] === 'RUNNING';
+    return copies.filter((copy) => hasRun(copy) || copy.runsOnce || copy.original.name === found.backup.name || !copies.some(hasRun));
   }
 }

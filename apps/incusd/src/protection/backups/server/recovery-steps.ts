@@ -59,7 +59,7 @@ export function recoverySteps(facts: RecoveryFacts): {
   readonly lost: string[];
 } {
   const future = new Set(fromFuture(facts));
-  const { wanted, unknown, deleted } = match({ ...facts, backups: facts.backups.filter((backup) => !future.has(backup)) });
+  const { wanted, unknown, deleted } = match({ ...facts, backups: facts.backups.filter((backup) => !future.has(backup) && !backup.path) });
   const lost: string[] = [];
   const places = new Set<string>();
   const isAtHome = ({ member }: Wanted): number => Number(facts.targetOf(member) === member);
@@ -156,10 +156,10 @@ const byTime = (a: FoundBackup, b: FoundBackup): number => Date.parse(a.created_
 /** Each member can have a volume or bucket of its own with one name. */
 const placeOf = (one: Named & Pick<Wanted, 'member'>): string => `${labelOf(one)} ${one.kind === 'instance' ? '' : one.member}`;
 
-/** A dependent volume gets the backup of its instance's instant, also if it has a later one. */
+/** A dependent volume, and one of a stack, gets the backup of its instance's instant, also if it has a later one. */
 function withSets(all: readonly Wanted[], backups: readonly FoundBackup[]): (one: Wanted) => Wanted {
   const byId = new Map(backups.map((backup) => [backup.id, backup]));
-  const parts = all.flatMap(({ backup }) => backup?.volumes ?? []).filter(({ dependent }) => dependent);
+  const parts = all.flatMap(({ backup }) => (backup?.volumes ?? []).filter(({ dependent }) => dependent || backup?.stack));
   const ofSeries = new Map(parts.map(({ series, backup }) => [series, byId.get(backup)]));
   return (one) => ({ ...one, backup: (one.backup && ofSeries.get(one.backup.series)) ?? one.backup });
 }

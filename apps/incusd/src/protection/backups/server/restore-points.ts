@@ -5,9 +5,11 @@ import { listInstances } from '@incus/db/repositories/instances/instances.reposi
 import type { View } from '@incus/db/store/store.js';
 import { missingVolumes, type RepositoryContents } from '../core/repository-contents.js';
 import { holdersOf } from '../core/series.js';
-import { attachedVolumes } from '../core/set-members.js';
 import { isScratch } from '../core/subjects.js';
 import { type JobPlan, listJobPlans, statusOf } from '../jobs/job-plans.js';
+import { mountsOf } from '../../../projects/sets/workloads.js';
+import { isAtOrBelow, uncoveredPaths } from '../core/host-data.js';
+import { volumesIn } from '../core/set-members.js';
 import { customVolumes, lostObjects } from './lost-content.js';
 import { type FoundBackup, recoverySteps } from './recovery-steps.js';
 
@@ -21,6 +23,8 @@ export interface RestorePoint {
   readonly problem: string;
   /** Of an instance: its volumes that this backup does not hold. They may have backups of their own. */
   readonly leftOut: readonly { readonly id: number; readonly pool: string; readonly name: string; readonly dependent: boolean }[];
+  /** Of an instance: its writable host paths that this backup does not hold, and that the user has not excluded. */
+  readonly leftOutPaths: readonly string[];
   readonly isScheduled: boolean;
   readonly isOverdue: boolean;
   /** The last recovery drill of an instance. `error` is empty if it passed; `passedAt` is that of the last one that did. */
@@ -41,6 +45,8 @@ export interface Outlook {
   readonly buckets: ReadonlyMap<number, ObjectOutlook>;
   /** `serverBackupAt`: of the latest backup of the control plane, which the recovery of all servers begins with. */
   readonly repositories: readonly { readonly name: string; readonly problem: string; readonly serverBackupAt: string | undefined }[];
+  /** Instances have scheduled backups, or the control plane had one, and no repository has one of the control plane. */
+  readonly lacksServerBackup: boolean;
 }
 
 export interface Listing {
@@ -57,7 +63,7 @@ export function outlookOf(view: View, listings: readonly Listing[], nowMs: numbe
   const plans = new Map<string, JobPlan[]>();
   for (const plan of listJobPlans(view))
     plans.set(`${plan.kind}/${plan.subject?.id}`, [...(plans.get(`${plan.kind}/${plan.subject?.id}`) ?? []), plan]);
-  const attached = new Map(listInstances(view, undefined).map((instance) => [instance.id, attachedVolumes(view, instance)]));
+  const attached = new Map(listInstances(view, undefined).map((instance) => [instance.id, mountsOf(view, instance)]));
   const holders = listSeriesHolders(view);
   const planned = new Map(
     listings.map((listing) => [
@@ -76,11 +82,16 @@ export function outlookOf(view: View, listings: readonly Listing[], nowMs: numbe
         if (backup === undefined && plan === undefined) return [];
         const problem = listed?.problem || problemOf(backup, plan);
         const held = new Set(backup?.volumes?.map(({ series }) => listed?.holders.get(series)?.id));
-        const volumes = key.kind === 'instance' && backup !== undefined ? (attached.get(key.id) ?? []) : [];
+        const mounts = key.kind === 'instance' && backup !== undefined ? (attached.get(key.id) ?? []) : [];
+        const paths = backup?.volumes?.flatMap(({ path }) => path ?? []) ?? [];
+        const below = (backup?.left_out ?? []).filter((name) => name.startsWith('/') && paths.some((path) => isAtOrBelow(name, path)));
         return [
           {
             ...{ repository, problem, ...(problem === '' ? { restorableTo: backup?.created_at, backup: backup?.id } : NO_POINT) },
-            leftOut: volumes.flatMap(({ volume: { id, pool, name }, dependent }) => (held.has(id) ? [] : { id, pool, name, dependent })),
+            leftOutPaths: [...uncoveredPaths(mounts, paths), ...below],
+            leftOut: volumesIn(mounts).flatMap(({ volume: { id, pool, name }, dependent }) =>
+              held.has(id) ? [] : { id, pool, name, dependent },
+            ),
             isScheduled: Boolean(plan?.schedule),
             isOverdue: plan !== undefined && statusOf(plan, nowMs) === 'overdue',
             drill: drillOf(drills.find(({ repositoryName }) => repositoryName === repository)),
@@ -95,6 +106,11 @@ export function outlookOf(view: View, listings: readonly Listing[], nowMs: numbe
     instances: ofKind('instance'),
     volumes: ofKind('custom'),
     buckets: ofKind('bucket'),
+    lacksServerBackup:
+      listings.every(({ contents }) => contents?.usable.every(({ type }) => type !== 'server')) &&
+      [...plans.values()]
+        .flat()
+        .some(({ kind, schedule, state }) => state?.succeededAt && (kind === 'server' || (kind === 'instance' && schedule !== ''))),
     repositories: listings.map(({ repository: { name }, contents, problem }) => ({
       ...{ name, problem },
       serverBackupAt: contents?.usable.findLast(({ type }) => type === 'server')?.created_at,

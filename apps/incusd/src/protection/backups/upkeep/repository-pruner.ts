@@ -21,9 +21,9 @@ import { listJobPlans } from '../jobs/job-plans.js';
 import { refuseDuringRecovery } from '../server/recovery-pause.js';
 import { ServerBackups } from '../server/server-backups.js';
 import { expiredAmong } from './expiry.js';
-import { volumesOfSet } from '../core/set-members.js';
 import { isFromFuture } from '@incus/base/clock.js';
 import { type TrustedClock, TrustedClockOf } from '../../../core/member/trusted-clock.js';
+import { instancesOfSet, mountsOfSet, volumesIn } from '../core/set-members.js';
 
 type Order = Pick<WorkOrder, 'repository' | 'restic' | 'signal'>;
 
@@ -152,17 +152,24 @@ export class RepositoryPruner {
     const unfinished = await this.store.read((view) => {
       const keys = listJobPlans(view).flatMap(({ repositoryName, state, subject }) => {
         if (repositoryName !== repository.name || !subject || !state || (state.runnerId === null && state.error === '')) return [];
-        const volumes = subject.kind === 'instance' ? volumesOfSet(view, subject.instance) : [];
-        return [keyOf(subject), ...volumes.map(({ volume }) => keyOf({ kind: 'volume', id: volume.id }))];
+        const volumes = subject.kind === 'instance' ? volumesIn(mountsOfSet(view, subject.instance)) : [];
+        const services = subject.kind === 'instance' ? instancesOfSet(view, subject.instance) : [];
+        return [
+          keyOf(subject),
+          ...services.map(({ id }) => keyOf({ kind: 'instance', id })),
+          ...volumes.map(({ volume }) => keyOf({ kind: 'volume', id: volume.id })),
+        ];
       });
       return new Set(
         [...holdersOf(listSeriesHolders(view), backups)].flatMap(([series, holder]) => (keys.includes(keyOf(holder)) ? series : [])),
       );
     });
     const newestMs = Date.parse(backups.at(-1)?.created_at ?? '');
+    // A host path has no job of its own.
+    const isInUse = (series: string): boolean => (series.endsWith('@host') ? unfinished.size > 0 : unfinished.has(series));
     const isSpent = ({ host, time, tags }: (typeof drafts)[number]): boolean =>
       time < (latest.get(host) ?? '') ||
-      (restic.tags.every((tag) => tags.includes(tag)) ? !unfinished.has(host) : newestMs - Date.parse(time) > FOREIGN_DRAFT_MS);
+      (restic.tags.every((tag) => tags.includes(tag)) ? !isInUse(host) : newestMs - Date.parse(time) > FOREIGN_DRAFT_MS);
     return drafts.filter(isSpent).map(({ id }) => id);
   }
 }

@@ -1,0 +1,63 @@
+/** What a stack has beside its instances and their data. It is one line of `index.yaml` in the backup of each service. */
+import { APPLY_CONDITIONS } from '@incus/api/server/apply.js';
+import { z } from 'zod';
+import { stackSourceOrNull } from '@incus/api/server/stack-source.schema.js';
+import type { View } from '@incus/db/store/store.types.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findAppliedSet } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import { findStackSource, listStackRevisions } from '@incus/db/repositories/projects/stack-revisions.repository.js';
+import { findNetwork } from '@incus/db/repositories/networks/networks.repository.js';
+import { listPortsOfInstance } from '@incus/db/repositories/networks/mesh.repository.js';
+import { readIndex } from '@incus/drivers/restic/restore-volume.js';
+import { jsonOf } from '@incus/drivers/restic/restic-complaints.js';
+import { invalid } from '@incus/base/fault.js';
+import { objectsOfSets } from '../../../projects/sets/set-objects.js';
+import { markPrefix } from '../../../projects/sets/object-names.js';
+import { stackOf } from '../../../projects/sets/workloads.js';
+import type { FoundBackup } from './backup-catalog.js';
+
+const names = z.array(z.string());
+
+const WrittenSchema = z.object({
+  config: names,
+  devices: z.record(z.string(), names),
+  depends_on: names.optional(),
+  waits_for: z.record(z.string(), z.enum(APPLY_CONDITIONS)).optional(),
+  restarts_with: names.optional(),
+  runsOnce: z.boolean().optional(),
+});
+
+const DefinitionSchema = z.object({
+  networks: z.array(z.object({ name: z.string(), type: z.string(), description: z.string(), config: z.record(z.string(), z.string()) })),
+  addresses: z.array(z.object({ instance: z.string(), device: z.string(), ipv4: z.string().nullable(), ipv6: z.string().nullable() })),
+  written: z.record(z.string(), WrittenSchema),
+  source: stackSourceOrNull,
+  author: z.string(),
+});
+
+export type StackDefinition = z.infer<typeof DefinitionSchema>;
+
+export function definitionLine(view: View, service: InstanceRecord, set: string): string {
+  const record = findAppliedSet(view, service.project, set);
+  const [latest] = listStackRevisions(view, record?.id ?? 0);
+  const definition: Record<keyof StackDefinition, unknown> = {
+    networks: objectsOfSets(view, markPrefix(service.project, set), ['network'])
+      .flatMap(({ stored }) => findNetwork(view, service.location, stored.project, stored.name) ?? [])
+      .map(({ name, type, description, config }) => ({ name, type, description, config })),
+    addresses: stackOf(view, service).flatMap(({ id, name: instance }) =>
+      listPortsOfInstance(view, id).map(({ device, ipv4, ipv6 }) => ({ instance, device, ipv4, ipv6 })),
+    ),
+    written: record?.written ?? {},
+    source: findStackSource(view, record?.id ?? 0, latest?.revision ?? 0),
+    author: latest?.author ?? '',
+  };
+  return `x_stack: ${Buffer.from(JSON.stringify(definition)).toString('base64')}\n`;
+}
+
+/** @throws Fault `invalid` */
+export async function readDefinition({ restic, backup }: FoundBackup, signal: AbortSignal): Promise<StackDefinition> {
+  const line = /^x_stack: (.*)$/m.exec((await readIndex(restic, backup.id, signal)).toString())?.[1] ?? '';
+  const definition = DefinitionSchema.safeParse(jsonOf(Buffer.from(line, 'base64').toString())).data;
+  if (definition === undefined) throw invalid('The backup has no valid definition of its stack');
+  return definition;
+}

@@ -1,0 +1,123 @@
+/** Works out what a restore in place replaces. It changes nothing. */
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { RepositoryBackupRestorePost } from '@incus/api/storage/backup-repository.js';
+import { Store } from '@incus/db/store/store.js';
+import { invalid } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volume-rows.js';
+import type { Replacement } from '../../../instances/in-place/instance-replacement.js';
+import { type Mount, mountsOf, stackOf } from '../../../projects/sets/workloads.js';
+import type { NewContent } from '../../../storage/volume-exports/volume-replacements.js';
+import type { FoundBackup } from '../core/backup-catalog.js';
+import type { Caller } from '../../../core/access/caller.js';
+import { instanceSubject, type Subject } from '../core/subjects.js';
+import { demand } from '../../../core/access/authorizer.js';
+import { objectOf } from '../core/backup-rights.js';
+import { includedPaths, mountsPart } from '../core/host-data.js';
+import { planVolumes, type VolumeStep, withVolumes } from './set-volumes.js';
+import { hostTargetOf, type PathSwap, planSwap } from './host-restores.js';
+import { describedInstance, describedVolume, fillFrom, partOf, type RestoreWork, servicesOfBackup } from './backup-reading.js';
+
+export interface InPlacePlan {
+  /** The subject comes first, and has the volumes. Empty for a volume by itself. */
+  readonly instances: readonly (Replacement & { readonly instance: InstanceRecord })[];
+  readonly volumes: readonly NewContent[];
+  readonly steps: readonly VolumeStep[];
+  readonly paths: readonly { readonly swap: PathSwap; readonly source: FoundBackup }[];
+  /** The instances that must not run, in the order in which they start. */
+  readonly users: readonly InstanceRecord[];
+}
+
+export interface InPlaceOrder {
+  readonly caller: Caller;
+  readonly found: FoundBackup;
+  readonly post: RepositoryBackupRestorePost;
+  readonly work: RestoreWork;
+}
+
+/** @throws Fault */
+export async function planInPlace(store: Store, subject: Subject, order: InPlaceOrder): Promise<InPlacePlan> {
+  const { caller, found, post, work } = order;
+  if (subject.kind === 'volume')
+    return { instances: [], volumes: [await contentOf(found, subject.volume, work)], steps: [], paths: [], users: [] };
+  const { instance } = subject;
+  const { backup, contents } = found;
+  const overrides = { config: post.config ?? {}, devices: post.devices ?? {} };
+  const described = await describedInstance(found, work.signal);
+  const services = store.readNow((view) => stackOf(view, instance)).filter(({ nodeId }) => nodeId === instance.nodeId);
+  const mounts = store.readNow((view) => services.flatMap((one) => mountsOf(view, one)));
+  const target = { ...instance, pool: backup.pool, devices: overrides.devices, mode: instance.id, services: services.map(({ id }) => id) };
+  const steps = store.readNow((view) => planVolumes(view, { backup, backups: contents.backups, described }, target));
+  const volumes: NewContent[] = [];
+  for (const step of steps.filter((one) => one.action === 'replace')) {
+    demand(caller, 'can_edit', objectOf({ ...step.volume, type: 'custom' }));
+    volumes.push(await contentOf(partOf(found, step.part), step.volume, work));
+  }
+  const fill = fillFrom(found, backup.type === 'virtual-machine', work);
+  const instances = [
+    { instance, backup: withVolumes(described, steps), overrides, fill, volumes },
+    ...(post.stack ? await planServices(services, steps, order) : []),
+  ];
+  const isReplaced = ({ volume, disk }: Mount): boolean =>
+    volumes.some((one) => one.volume.id === volume?.id) || (backup.volumes ?? []).some((part) => part.path && mountsPart(disk, part));
+  const changed = new Set([...instances, ...mounts.filter(isReplaced)].map((one) => one.instance.id));
+  const users = services.filter(({ id }) => changed.has(id));
+  for (const user of users) demand(caller, 'can_edit', objectOf(instanceSubject(user)));
+  return { instances, volumes, steps, users, paths: await planPaths(store, mounts, order) };
+}
+
+/** The root disks and the configuration of the other services. */
+async function planServices(
+  services: readonly InstanceRecord[],
+  steps: readonly VolumeStep[],
+  { found, work }: InPlaceOrder,
+): Promise<InPlacePlan['instances']> {
+  const planned = [];
+  for (const source of servicesOfBackup(found, work.warn).filter(({ backup }) => backup.id !== found.backup.id)) {
+    const { owner, name, type } = source.backup;
+    const instance = services.find((one) => one.name === owner?.name && one.project === owner.project);
+    if (instance === undefined)
+      throw invalid(
+        `The stack no longer has the ${quote(name)} that the backup was made of. Take it down, and restore it without --in-place`,
+      );
+    const own = steps.map((step) => ({ ...step, isDependent: step.action === 'replace' }));
+    const backup = withVolumes(await describedInstance(source, work.signal), own);
+    const fill = fillFrom(source, type === 'virtual-machine', work);
+    planned.push({ instance, backup, fill, overrides: { config: {}, devices: {} }, volumes: [] });
+  }
+  return planned;
+}
+
+/** Data is replaced only where the instances still keep theirs, or where the user says so. */
+async function planPaths(store: Store, mounts: readonly Mount[], { caller, found, post }: InPlaceOrder): Promise<InPlacePlan['paths']> {
+  const included = store.readNow((view) => includedPaths(view, mounts));
+  const planned = [];
+  for (const part of found.backup.volumes ?? []) {
+    const options = post.devices?.[part.device] ?? {};
+    if (!part.path || options['type'] === 'none') continue;
+    const path = options['source']
+      ? store.readNow((view) => hostTargetOf(view, caller, part, options))
+      : included.find((one) => one === part.path);
+    if (path === undefined)
+      throw invalid(
+        `The backup holds ${part.path}, which no disk with source.backup=true mounts now. An administrator can name a path with --device ${part.device},source=PATH`,
+      );
+    planned.push({ swap: await planSwap(path, part), source: partOf(found, part) });
+  }
+  return planned;
+}
+
+async function contentOf(found: FoundBackup, volume: StorageVolumeRecord, work: RestoreWork): Promise<NewContent> {
+  const { contentType } = (await describedVolume(found, work.signal)).config.volume;
+  if (contentType !== volume.contentType) throw invalid(`The backup of volume ${quote(volume.name)} has a different content type`);
+  return { volume, fill: fillFrom(found, contentType !== 'filesystem', work) };
+}
+
+/** For a dry run. */
+export const linesOfPlan = ({ instances, volumes, steps, paths }: InPlacePlan): string[] => [
+  ...instances.map(({ instance }) => `Replace the root disk and the configuration of instance ${instance.name}`),
+  ...volumes.map(({ volume }) => `Replace the data of volume ${volume.pool}/${volume.name}`),
+  ...paths.map(({ swap }) => `Replace the data in ${swap.path}`),
+  ...steps.flatMap(({ action, place }) => (action === 'create' ? [`Create volume ${place.pool}/${place.name}`] : [])),
+  ...steps.flatMap((step) => (step.action === 'attach' && step.warning !== '' ? [step.warning] : [])),
+];

@@ -1,0 +1,77 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Store } from '@incus/db/store/store.js';
+import { Undo } from '@incus/base/undo.js';
+import { ApplySteps } from '@incus/client/apply-steps.js';
+import { faultFrom } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { StoreOf } from '../../../core/store.port.js';
+import { OwnRequests } from '../../../core/http/own-requests.js';
+import { InstanceReplacement } from '../../../instances/in-place/instance-replacement.js';
+import { VolumeReplacements } from '../../../storage/volume-exports/volume-replacements.js';
+import { type Caller, link } from '../../../core/access/caller.js';
+import { withTarget } from '../../../projects/sets/object-names.js';
+import { isUnanswered } from '../../../core/member/unanswered.js';
+import { BackupRestores } from './backup-restores.js';
+import type { InPlaceOrder, InPlacePlan } from './in-place-plan.js';
+import { fillStage } from './host-restores.js';
+import { keepData, keptObjects } from './kept-data.js';
+
+/** Carries out the plan of a restore in place. */
+@Injectable()
+export class InPlaceWriter {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(OwnRequests) private readonly requests: OwnRequests,
+    @Inject(BackupRestores) private readonly restores: BackupRestores,
+    @Inject(InstanceReplacement) private readonly instances: InstanceReplacement,
+    @Inject(VolumeReplacements) private readonly volumes: VolumeReplacements,
+  ) {}
+
+  /** @throws Fault as the restore would, as far as that is known before anything stops */
+  async check(plan: InPlacePlan, { caller, post }: InPlaceOrder): Promise<void> {
+    if (!post.restart) this.requireStopped(plan);
+    for (const replacement of plan.instances) await this.instances.check(caller, replacement.instance.id, replacement);
+  }
+
+  /** @param snapshot Keeps the present data under this name. */
+  async write(plan: InPlacePlan, { caller, found, work }: InPlaceOrder, snapshot: string | undefined): Promise<void> {
+    const [subject, ...services] = plan.instances;
+    const client = this.requests.clientOf({ ...caller, signal: new AbortController().signal });
+    await Undo.run(async (undo) => {
+      for (const { swap, source } of plan.paths) await fillStage(swap, source, work);
+      this.requireStopped(plan);
+      const kept = this.store.readNow((view) => keptObjects(view, caller.project, plan));
+      if (snapshot !== undefined) await keepData(client, kept, snapshot, undo);
+      await this.restores.createOthers(caller, found, plan.steps, work, ({ pool, name }) => {
+        const url = link(caller.project, 'storage-pools', pool, 'volumes', 'custom', name);
+        const member = subject?.instance.location === 'none' ? '' : (subject?.instance.location ?? '');
+        undo.add(`delete volume ${name}`, () => new ApplySteps(client, {}).send('DELETE', withTarget(url, member)));
+      });
+      await this.replace(caller, plan, work.signal).catch((error: unknown) => {
+        // The change may have been committed, and the snapshots are then all that is left of the former data.
+        if (isUnanswered(error) || this.hasChanged(subject?.instance)) undo.commit();
+        throw error;
+      });
+    });
+    for (const service of services)
+      await this.instances.run(caller, service.instance.id, service, work.signal).catch((error: unknown) => {
+        throw faultFrom(`The data is restored, but not instance ${quote(service.instance.name)}. Repeat the restore`, error);
+      });
+  }
+
+  private async replace(caller: Caller, { instances: [subject], volumes }: InPlacePlan, signal: AbortSignal): Promise<void> {
+    if (subject !== undefined) return this.instances.run(caller, subject.instance.id, subject, signal);
+    for (const content of volumes) await this.volumes.run(caller, content, signal);
+  }
+
+  private hasChanged(before: InstanceRecord | undefined): boolean {
+    const now = before && this.store.readNow((view) => findInstanceById(view, before.id));
+    return now?.config['volatile.uuid.generation'] !== before?.config['volatile.uuid.generation'];
+  }
+
+  private requireStopped({ users, volumes }: InPlacePlan): void {
+    for (const user of users) this.instances.requireStopped(user);
+    for (const { volume } of volumes) this.volumes.requireUnused(volume);
+  }
+}
