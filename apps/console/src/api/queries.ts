@@ -62,7 +62,7 @@ export const useVersioned = <T>(url: string | undefined, options: ReadOptions = 
   useQuery(queryOf<T>(url, options));
 
 export const idsOnScreen = (): ObjectIds[] =>
-  queryClient.getQueriesData<Versioned<unknown>>({ queryKey: ['api'], type: 'active' }).flatMap(([, data]) => data?.ids ?? []);
+  queryClient.getQueriesData<Versioned<unknown>>({ queryKey: ['api'], type: 'active' }).map(([, data]) => data?.ids ?? {});
 
 /** Reads again what is on the screen, and marks the rest as stale. */
 export function refreshQueries(cause: 'events' | 'actions'): Promise<void> {

@@ -9,17 +9,17 @@ import { isTrusted } from '../access/caller.js';
 import { requireAtCommit } from '../access/commit-rights.js';
 import { objectsInBody, objectsInReply, parseObjectPath, urlOfObject } from './object-paths.js';
 
-/** Call it just before the controller. @returns Undefined if there is nothing to wait for. @throws Fault `conflict` */
-export function serveObjectIds(store: Store, request: FastifyRequest): Promise<void> | undefined {
-  if (!isTrusted(request.caller)) return undefined;
+/** Call it just before the controller. @throws Fault `conflict` */
+export async function serveObjectIds(store: Store, request: FastifyRequest): Promise<void> {
+  if (!isTrusted(request.caller)) return;
   if (request.method === 'GET' && request.headers[WANT_IDS_HEADER] !== undefined && !request.caller.allProjects)
     request.idsOf = (metadata) => store.readNow((view) => idsOf(view, request, metadata));
   const header = request.headers[IF_IDS_HEADER];
-  if (typeof header !== 'string' || header === '') return undefined;
+  if (typeof header !== 'string' || header === '') return;
   const check = (view: View): void => requireSame(view, request, new URLSearchParams(header));
   // The view of the transaction would no longer show an object that it has just deleted or renamed.
   requireAtCommit(request.caller.requestor, () => store.readNow(check));
-  return store.read(check);
+  await store.read(check);
 }
 
 function idsOf(view: View, { url, caller: { project } }: FastifyRequest, metadata: unknown): ObjectIds {

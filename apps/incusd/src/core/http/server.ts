@@ -165,11 +165,7 @@ export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
   fastify.addHook('onRequest', acceptStale);
   const { onAnswer, auditor, fullDisk, store } = options;
   if (fullDisk !== undefined) fastify.addHook('preHandler', (request, reply, done) => fullDisk.serve(request, reply, done));
-  fastify.addHook('preHandler', (request, _reply, done) => {
-    const checked = store && serveObjectIds(store, request);
-    if (checked === undefined) done();
-    else checked.then(() => done(), done);
-  });
+  if (store !== undefined) fastify.addHook('preHandler', (request) => serveObjectIds(store, request));
   // Fastify runs no `onResponse` for a client that has hung up, although its change was made.
   fastify.addHook('onSend', (request, reply, _payload, done) => {
     // Node takes the socket from a request whose body was given up.
