@@ -15,6 +15,7 @@ export function supportedExtensions(gate?: Pick<VersionGate, 'has'>): readonly s
     ...unless('manageFirewalls', ['x_manage_firewalls']),
     ...unless('stackSources', ['x_stack_sources']),
     ...unless('stackBackups', ['x_stack_backups']),
+    ...unless('stackData', ['x_stack_data']),
     ...unless('workflows', ['x_backup_restore_restart']),
     ...unless('stacks', ['x_stacks']),
     ...unless('protectionSetup', ['x_protection_setup']),

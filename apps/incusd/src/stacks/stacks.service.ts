@@ -27,6 +27,8 @@ import { isPlainService, serviceNameOf } from '../projects/sets/stack-layout.js'
 import { ObjectHolds } from '../core/workflows/object-holds.js';
 import { mayHandleFiles } from '../projects/sets/file-rights.js';
 import { rollbackPointOf, stackIdOf } from './stack-ref.js';
+import { type Peers, PeersOf } from '../core/member/peers.js';
+import { stackDataOf } from './stack-data.js';
 
 type States = (service: Service) => Promise<InstanceState | undefined>;
 
@@ -40,6 +42,7 @@ export class StacksService {
     @StoreOf private readonly store: Store,
     @Inject(OwnRequests) private readonly requests: OwnRequests,
     @Inject(ObjectHolds) private readonly holds: ObjectHolds,
+    @PeersOf private readonly peers: Peers,
   ) {}
 
   async list(caller: Caller): Promise<Stack[]> {
@@ -55,6 +58,7 @@ export class StacksService {
 
   /** A stack keeps its layout as long as it has instances. */
   layout(caller: Caller, name: string): Promise<StackLayout> {
+    const hasData = this.peers.gate.has('stackData');
     return this.store.read((view) => {
       const services = servicesOf(view, caller.project, STACK_SET_PREFIX + name, {}).filter(({ object }) =>
         mayRequest(view, caller, 'GET', object),
@@ -63,7 +67,8 @@ export class StacksService {
       const plain = `the stack uses the network of the default profile. To change that, run "incus stack down ${name}", which keeps its volumes`;
       const reason = services.length === 0 ? whyNoNetworks(view, caller) : isPlain ? whyNoNetworks(view, caller) || plain : '';
       const objects = objectsOfSets(view, markPrefix(caller.project, STACK_SET_PREFIX + name), KINDS);
-      return { own_networks: reason === '', reason, exists: objects.some((one) => mayRequest(view, caller, 'GET', one)) };
+      const layout = { own_networks: reason === '', reason, exists: objects.some((one) => mayRequest(view, caller, 'GET', one)) };
+      return hasData ? { ...layout, data: stackDataOf(view, caller, STACK_SET_PREFIX + name, services) } : layout;
     });
   }
 

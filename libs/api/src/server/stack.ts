@@ -2,6 +2,7 @@
 
 import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 import type { StackRevision } from './stack-source.js';
+import type { StackData } from './stack-data.js';
 
 export const STACKS_EXTENSION = 'x_stacks';
 /** A stack is the set of this prefix and its name. */
@@ -70,6 +71,8 @@ export interface StackLayout {
   readonly reason: string;
   /** The stack has services or volumes. */
   readonly exists?: boolean;
+  /** With the extension `x_stack_data`. */
+  readonly data?: StackData;
 }
 
 /** At most 15 characters, since it names an interface. Projects that share their networks get different names. */

@@ -7,10 +7,12 @@ import type { YamlSource } from './yaml-value.js';
 /** Notes what a translation reads, so that any client can repeat it. */
 export class SourceRecorder implements ComposeFiles {
   readonly environment: ComposeFiles['environment'];
+  readonly trees: ComposeFiles['trees'];
   private readonly seen = new Map<string, StackFile>();
 
   constructor(private readonly files: ComposeFiles) {
     this.environment = files.environment;
+    this.trees = files.trees;
   }
 
   resolve(directory: string, path: string): string {

@@ -1,12 +1,13 @@
 import { invalid } from '@incus/base/fault.js';
 import { APPLY_KEYS, type ApplyObject } from '@incus/api/server/apply.js';
 import { SERVICE_KEY } from '@incus/api/server/stack.js';
-import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { objectsOfSets } from './set-objects.js';
 import { describedNameOf } from './set-marks.js';
 import { markOf } from './object-names.js';
+import type { StackDisk } from '@incus/api/server/stack-data.js';
 
 export interface NamedService {
   readonly name: string;
@@ -14,6 +15,14 @@ export interface NamedService {
 }
 
 export const serviceNameOf = (service: NamedService): string => service.config[SERVICE_KEY] ?? describedNameOf(service);
+
+/** The volumes and host paths of a service, on the disks that are named after the mounts of its Compose file. */
+export const disksOfService = (service: NamedService & { readonly devices?: DevicesMap }): StackDisk[] =>
+  Object.entries(service.devices ?? {}).flatMap(([name, { path = '', pool = '', source = '', 'source.backup': backup = '' }]) =>
+    name.startsWith('disk-') && (pool !== '' || source.startsWith('/'))
+      ? [{ service: serviceNameOf(service), path, pool, source, backup }]
+      : [],
+  );
 
 /** Named as its service, and on the default profile's network, as release 0.2.0 made them all. */
 export const isPlainService = (service: NamedService): boolean => serviceNameOf(service) === describedNameOf(service);

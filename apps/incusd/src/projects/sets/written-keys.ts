@@ -3,7 +3,7 @@ import type { ApplyObject } from '@incus/api/server/apply.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { Written } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import { settingsOf } from './differences.js';
-import { type NamedService, serviceNameOf } from './stack-layout.js';
+import { disksOfService, type NamedService, serviceNameOf } from './stack-layout.js';
 
 /** What people set by hand on the objects of a file, to protect them. */
 const PROTECTION = /^(snapshots|backups|replication|security\.protection)\./;
@@ -39,10 +39,11 @@ export const presumedWritten = ({ config, devices = {} }: Stored, isOwn: boolean
 const without = (map: ConfigMap, keys: readonly string[] = []): ConfigMap =>
   Object.fromEntries(Object.entries(map).filter(([key]) => !keys.includes(key)));
 
-/** The keys for backups, snapshots and replication that were set by hand. Undefined if there are none. */
-export function protectionOf(service: NamedService, written: Written): Written['protection'] {
+/** The keys for backups, snapshots and replication that were set by hand, and the mounts. Undefined if there are none. */
+export function protectionOf(service: NamedService & Stored, written: Written): Written['protection'] {
   const keys = Object.entries(without(service.config, written.config)).filter(([key]) => /^(snapshots|backups|replication)\./.test(key));
-  return keys.length === 0 ? undefined : { service: serviceNameOf(service), config: Object.fromEntries(keys) };
+  const disks = disksOfService(service);
+  return keys.length + disks.length === 0 ? undefined : { service: serviceNameOf(service), config: Object.fromEntries(keys), disks };
 }
 
 /** What `merged` has and `described` lacks, named as the fields of a plan. */

@@ -10,6 +10,7 @@ import { base64Of, SENT_BYTES_MAX } from './sent-files.js';
 import { SOCKET_ADVICE } from './service-keys.js';
 import { deviceName, servicesOf, type Stack } from './stack.js';
 import { type StackVolume, volumeObject } from './volumes.js';
+import { backupChoice } from './backup-choice.js';
 
 /** One path in a container: a disk device, or a file that is sent along. */
 export interface Mount {
@@ -43,7 +44,7 @@ function sentFile(value: YamlValue, source: string, path: string, { server, file
   return value.fail(`${source} is a path of this client, and the service runs elsewhere. ${way}`);
 }
 
-function bindOf(value: YamlValue, source: string, path: string, stack: Stack, isCreated: boolean): Mount {
+function bindOf(value: YamlValue, key: string, source: string, path: string, stack: Stack, isCreated: boolean): Mount {
   const [{ server, files }, bind] = [stack, value.get('bind')];
   requireKnownKeys(bind, ['propagation', 'create_host_path', 'recursive', 'selinux']);
   if (source === '') value.fail('a bind mount needs a source');
@@ -60,6 +61,7 @@ function bindOf(value: YamlValue, source: string, path: string, stack: Stack, is
     shift: server.hasStacks ? 'auto' : 'true',
     recursive: server.hasStacks && isRecursive && 'true',
     'source.create': creates && 'true',
+    'source.backup': backupChoice(value, source, { service: key, path, source: onHost }, stack),
   });
   return { disk };
 }
@@ -77,7 +79,7 @@ function volumeMountOf(value: YamlValue, key: string, path: string, stack: Stack
   if (!volumes.has(source)) value.fail(`the volume ${quote(source)} is not listed under "volumes"`);
   const declared = volumes.get(source);
   if (declared === undefined) return {};
-  return 'object' in declared ? { disk: diskOf(declared.object) } : bindOf(value, below(declared.directory), path, stack, false);
+  return 'object' in declared ? { disk: diskOf(declared.object) } : bindOf(value, key, below(declared.directory), path, stack, false);
 }
 
 function mountOf(value: YamlValue, key: string, path: string, stack: Stack, volumes: Volumes): Mount {
@@ -86,7 +88,8 @@ function mountOf(value: YamlValue, key: string, path: string, stack: Stack, volu
   for (const other of ['volume', 'bind', 'tmpfs'])
     if (other !== type && value.get(other).entries().size > 0) value.get(other).fail(`these options need "type: ${other}"`);
   if (type === 'volume') return volumeMountOf(value, key, path, stack, volumes);
-  if (type === 'bind') return bindOf(value, value.get('source').text(), path, stack, value.get('bind').get('create_host_path').flag(true));
+  if (type === 'bind')
+    return bindOf(value, key, value.get('source').text(), path, stack, value.get('bind').get('create_host_path').flag(true));
   const [options, mode] = [value.get('tmpfs'), value.get('tmpfs').get('mode')];
   requireKnownKeys(options, ['size', 'mode']);
   return { disk: { ...TMPFS, ...given({ size: sizeOf(options.get('size')), 'initial.mode': mode.isGiven && modeOf(mode).toString(8) }) } };

@@ -4,6 +4,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../../store/store.js';
 import { hasTable } from '../core/has-table.js';
 import { getProject } from './projects.repository.js';
+import type { StackDisk } from '@incus/api/server/stack-data.js';
 
 const SETS_MAX = 1000;
 
@@ -15,8 +16,8 @@ export interface Written extends Partial<Pick<ApplyObject, 'depends_on' | 'waits
   readonly runsOnce?: boolean;
   /** For a volume that was moved or renamed: the link under which a service has last used it. */
   readonly movedTo?: string;
-  /** For a service of a stack that is down: the keys for backups, snapshots and replication that were set by hand. */
-  readonly protection?: { readonly service: string; readonly config: ConfigMap };
+  /** For a service of a stack that is down: the keys for backups, snapshots and replication that were set by hand, and its mounts. */
+  readonly protection?: { readonly service: string; readonly config: ConfigMap; readonly disks?: readonly StackDisk[] };
 }
 
 /** The ID tells an object from a later one of its name. */

@@ -5,6 +5,7 @@ import { messageOf } from '@incus/base/fault.js';
 import type { ComposeFiles, FileFacts } from '@incus/client/compose/load/files.js';
 import { printWarning } from '../../../output/stdio.js';
 import { systemErrorText } from '../../../output/system-error.js';
+import { localTrees } from './local-trees.js';
 
 function explained<T>(work: () => T): T {
   try {
@@ -25,6 +26,7 @@ export function localFiles(): ComposeFiles {
   const warned = new Set<string>();
   return {
     environment: process.env,
+    trees: localTrees(),
     resolve: (directory, path) =>
       resolve(
         directory,

@@ -1,0 +1,75 @@
+import { createHash } from 'node:crypto';
+import { lstatSync, opendirSync, readFileSync, readlinkSync, type Stats, statSync } from 'node:fs';
+import { join, relative } from 'node:path';
+import { COPY_LIMIT, type ComposeTrees, EMPTY_DIGEST, type Extent } from '@incus/client/compose/load/files.js';
+
+/** Settings are small. Of larger trees, a digest has only the names and sizes. */
+const DIGEST_BYTES_MAX = 16 * 2 ** 20;
+
+interface Entry {
+  readonly path: string;
+  readonly stats: Stats;
+}
+
+/** A database closes its directory to the user, and deletes files at any time. */
+function ifReachable<T>(work: () => T): T | undefined {
+  try {
+    return work();
+  } catch (error) {
+    if (['EACCES', 'EPERM', 'ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
+    throw error;
+  }
+}
+
+/** Follows no link but the first. */
+function* walk(path: string, stat: (path: string) => Stats = statSync): Generator<Entry> {
+  const stats = ifReachable(() => stat(path));
+  if (stats === undefined) return;
+  yield { path, stats };
+  const directory = stats.isDirectory() ? ifReachable(() => opendirSync(path)) : undefined;
+  if (directory === undefined) return;
+  try {
+    for (let entry = directory.readSync(); entry !== null; entry = directory.readSync()) yield* walk(join(path, entry.name), lstatSync);
+  } finally {
+    directory.closeSync();
+  }
+}
+
+function extentOf(root: string): Extent {
+  let bytes = 0;
+  let files = 0;
+  for (const { path, stats } of walk(root)) {
+    if (path === root && !stats.isFile() && !stats.isDirectory()) return 'special';
+    bytes += stats.size;
+    if (++files > COPY_LIMIT.files || bytes > COPY_LIMIT.bytes) return 'large';
+  }
+  return 'small';
+}
+
+/** Without times and owners, in which two checkouts differ. */
+function digestOf(root: string): string {
+  const entries: Entry[] = [];
+  for (const entry of walk(root)) if (entries.push(entry) > COPY_LIMIT.files) return 'large';
+  const files = entries.filter(({ stats }) => stats.isFile() || stats.isSymbolicLink()).sort((a, b) => (a.path < b.path ? -1 : 1));
+  if (files.length === 0) return EMPTY_DIGEST;
+  const isSmall = files.reduce((sum, { stats }) => sum + stats.size, 0) <= DIGEST_BYTES_MAX;
+  const hash = createHash('sha256');
+  for (const { path, stats } of files) {
+    hash.update(JSON.stringify([relative(root, path), stats.size]));
+    if (isSmall) hash.update(ifReachable(() => (stats.isFile() ? readFileSync(path) : readlinkSync(path))) ?? '');
+  }
+  return hash.digest('hex').slice(0, 16);
+}
+
+/** Measures each path once. */
+export function localTrees(): ComposeTrees {
+  const extents = new Map<string, Extent>();
+  return {
+    extentOf(path) {
+      const extent = extents.get(path) ?? extentOf(path);
+      extents.set(path, extent);
+      return extent;
+    },
+    digestOf,
+  };
+}

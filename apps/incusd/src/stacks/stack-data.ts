@@ -1,0 +1,44 @@
+import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
+import { PATH_VOLUME_KEYS, type PathVolume, type StackData } from '@incus/api/server/stack-data.js';
+import { findAppliedSet } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { findStorageVolumeById } from '@incus/db/repositories/storage/storage-volume-rows.js';
+import type { View } from '@incus/db/store/store.js';
+import type { Caller } from '../core/access/caller.js';
+import { mayHandleFiles } from '../projects/sets/file-rights.js';
+import { type StackVolume, volumesOfStack } from '../projects/sets/moved-volumes.js';
+import { mayRequest } from '../projects/sets/request-rights.js';
+import { disksOfService, serviceNameOf } from '../projects/sets/stack-layout.js';
+import type { Service } from '../projects/sets/stack-services.js';
+
+/** What a client needs to leave the data of a stack where it is. @param services Those that the caller may see. */
+export function stackDataOf(view: View, caller: Caller, set: string, services: readonly Service[]): StackData {
+  const { project } = caller;
+  const names = services.map(({ instance }) => serviceNameOf(instance));
+  const written = mayHandleFiles(view, caller, set) ? findAppliedSet(view, project, set)?.written : undefined;
+  const remembered = Object.values(written ?? {}).flatMap(({ protection }) => protection?.disks ?? []);
+  return {
+    restricted: isRestrictedProject(getProject(view, project).config),
+    disks: [
+      ...services.flatMap(({ instance }) => disksOfService(instance)),
+      ...remembered.filter(({ service }) => !names.includes(service)),
+    ],
+    volumes: volumesOfStack(view, project, set)
+      .filter((volume) => mayRequest(view, caller, 'GET', volume))
+      .flatMap((volume) => pathVolumeOf(view, volume) ?? []),
+  };
+}
+
+function pathVolumeOf(view: View, { id, pool, name }: StackVolume): PathVolume | undefined {
+  const config = findStorageVolumeById(view, id)?.config ?? {};
+  const path = config[PATH_VOLUME_KEYS.path];
+  if (path === undefined) return undefined;
+  return {
+    pool,
+    name,
+    path,
+    file: config[PATH_VOLUME_KEYS.file] ?? '',
+    digest: config[PATH_VOLUME_KEYS.digest] ?? '',
+    filled: config[PATH_VOLUME_KEYS.filling] === undefined,
+  };
+}

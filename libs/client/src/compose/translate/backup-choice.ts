@@ -1,0 +1,35 @@
+/** Whether backups and rollbacks include a host path. */
+import { STACK_DATA_EXTENSION, type StackDisk } from '@incus/api/server/stack-data.js';
+import { COPY_LIMIT } from '../load/files.js';
+import type { YamlValue } from '../yaml-value.js';
+import { requireKnownKeys } from './known-keys.js';
+import type { Stack } from './stack.js';
+
+const ADVICE = 'Choose with "x-incus: {backup: true}" or "false" on the mount';
+
+export const isRelative = (source: string): boolean => !/^([/\\~]|[A-Za-z]:[/\\]|$)/.test(source);
+
+/** @param written The source as the file has it. @returns The value of `source.backup`; empty if nobody has chosen */
+export function backupChoice(
+  mount: YamlValue,
+  written: string,
+  { service, path, source }: Pick<StackDisk, 'service' | 'path' | 'source'>,
+  { layout: { data }, server, files }: Stack,
+): string {
+  requireKnownKeys(mount.get('x-incus'), ['backup']);
+  const chosen = mount.get('x-incus').get('backup');
+  if (data === undefined) {
+    if (chosen.isGiven) files.warn(chosen.problem(`ignored, because the server lacks the API extension "${STACK_DATA_EXTENSION}"`));
+    return '';
+  }
+  if (chosen.isGiven) return String(chosen.flag());
+  const disks = data.disks.filter((disk) => disk.source === source);
+  const former = disks.find((disk) => disk.service === service && disk.path === path) ?? disks[0];
+  if (former?.backup) return former.backup;
+  if (!isRelative(written) || data.restricted) return '';
+  const extent = server.isLocal ? files.trees?.extentOf(source) : undefined;
+  if (extent === 'small') return 'true';
+  const reason = extent === 'large' ? `it has more than ${COPY_LIMIT.text}` : 'its size is not known here';
+  if (extent !== 'special') files.warn(mount.problem(`backups and rollbacks leave out ${source}, because ${reason}. ${ADVICE}`));
+  return '';
+}
