@@ -1,5 +1,6 @@
 /** What a copy, a restore under a new name and a drill do with each key and device option. A test fails for one without a rule. */
 import { APPLY_KEYS } from '../server/apply.js';
+import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 
 /**
  * - `content`: it is part of how the instance works, so all of them keep it.
@@ -7,6 +8,11 @@ import { APPLY_KEYS } from '../server/apply.js';
  * - `identity`: others find the original by it. A drill and the copy of a service leave it out.
  */
 export type CopyRule = 'content' | 'outside' | 'identity';
+
+interface Layer {
+  readonly config: ConfigMap;
+  readonly devices: DevicesMap;
+}
 
 /** Names, separated by spaces. `*` stands for any text. */
 function ruleFinder(lists: Readonly<Record<CopyRule, string>>): (name: string) => CopyRule | undefined {
@@ -38,11 +44,6 @@ export const copyRuleOfOption = ruleFinder({
     nic/productid nic/queue.* nic/security.* nic/type nic/vendorid nic/vlan* nic/vrf none/* pci/* unix-*/* usb/*`,
   content: 'disk/* tpm/*',
 });
-
-interface Layer {
-  readonly config: ConfigMap;
-  readonly devices: DevicesMap;
-}
 
 /** Whether an instance of this name, made from the original, is a second one of a stack's service. */
 export function isCopyOfService(original: Layer & { readonly name: string }, name: string): boolean {

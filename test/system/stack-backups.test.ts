@@ -1,0 +1,140 @@
+/** The backup of a stack in real containers: two services, a shared volume, and a directory and a file of the host. */
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import { BackupCommands, PASSWORD } from '../fixtures/backup-commands.js';
+import { TestDaemon } from '../fixtures/daemon.js';
+import { busyboxImage } from '../fixtures/images/images.js';
+import { quickRepository } from '../fixtures/restic-repository.js';
+
+jest.setTimeout(300_000);
+
+const directory = mkdtempSync(join(tmpdir(), 'incus-ts-stack-backups-'));
+const shop = join(directory, 'shop');
+const media = join(directory, 'media');
+const FILES = [
+  ['db', '/data/day'],
+  ['db', '/day'],
+  ['web', '/uploads/day'],
+  ['web', '/root/day'],
+] as const;
+let incus: BackupCommands;
+
+const bind = (source: string, path: string, more = {}) => ({ type: 'disk', source, path, shift: 'auto', ...more });
+
+const service = (name: string, devices: object) => ({
+  kind: 'instance',
+  name,
+  image: 'bb',
+  config: { 'backups.volumes': 'stack', 'boot.host_shutdown_timeout': '1' },
+  devices: {
+    eth0: { type: 'nic', network: 'shop-backups', 'dns.aliases': `the-${name}` },
+    uploads: { type: 'disk', pool: 'default', source: 'uploads', path: '/uploads' },
+    ...devices,
+  },
+});
+
+const DOCUMENTS = [
+  { kind: 'network', name: 'shop-backups', type: 'mesh', config: { 'ipv6.address': 'none' } },
+  { kind: 'volume', name: 'uploads', pool: 'default' },
+  service('db', {
+    data: bind(join(shop, 'data'), '/data', { 'source.backup': 'true' }),
+    day: bind(join(shop, 'day'), '/day', { 'source.backup': 'true' }),
+  }),
+  { ...service('web', { media: bind(media, '/media') }), depends_on: ['db'] },
+];
+
+const days = (): string[] => [...new Set(FILES.map(([name, path]) => incus.ok(`exec ${name} -- cat ${path}`).trim()))];
+const leases = (): string => incus.ok('network list-leases shop-backups -f csv');
+
+function write(day: string): void {
+  for (const [name, path] of FILES) incus.ok(`exec ${name} -- sh -c`, `echo ${day} >${path}`);
+}
+
+async function startServer(): Promise<void> {
+  incus = new BackupCommands(await TestDaemon.start({ name: 'stack-backups' }));
+  incus.ok('storage create default dir');
+  incus.ok('profile device add default root disk path=/ pool=default');
+  incus.ok(`backup repository create offsite ${directory}/offsite prune.schedule=@never --password-file -`);
+}
+
+async function loseServer(): Promise<void> {
+  try {
+    incus.ok('stack down shop');
+  } finally {
+    await incus.daemon.dispose();
+  }
+}
+
+beforeAll(async () => {
+  for (const path of [join(shop, 'data'), media]) mkdirSync(path, { recursive: true });
+  writeFileSync(join(shop, 'day'), '');
+  writeFileSync(join(directory, 'shop.yaml'), DOCUMENTS.map((one) => `--- ${JSON.stringify(one)}\n`).join(''));
+  await quickRepository(join(directory, 'offsite'), PASSWORD);
+  await startServer();
+  incus.ok('image import --alias bb', (await busyboxImage(join(incus.daemon.dir, 'fixture'))).metadataPath);
+  incus.ok(`apply -f ${directory}/shop.yaml --set compose.shop`);
+  write('monday');
+});
+
+afterAll(async () => {
+  await loseServer();
+  rmSync(directory, { recursive: true });
+});
+
+test('the backup and the status name a host path until the user has decided on it', () => {
+  expect(incus.ok('backup create offsite --stack shop')).toContain(`It is partial, without ${media}`);
+  expect(incus.ok('protection list -f csv -c nrE')).toMatch(/^db,[^(,]+,$[^]*^web,.* \(PARTIAL\),offsite: Leaves out .*media$/m);
+  incus.ok('config device set web media source.backup=false');
+  expect(incus.ok('protection list -f csv -c nrE')).not.toContain('PARTIAL');
+  expect(incus.ok('backup file pull offsite db /data/day -')).toContain('monday');
+});
+
+test('a drill runs in a project at its quota, and leaves nothing', () => {
+  const objects = (): string[] => ['project', 'network'].map((kind) => incus.ok(`${kind} list -f csv -c n`));
+  const before = objects();
+  incus.ok('project set default limits.instances=2');
+  incus.ok('backup drill offsite db');
+  incus.ok('project unset default limits.instances');
+  expect(objects()).toEqual(before);
+});
+
+test('a restored copy has neither the name nor the data of the live service', () => {
+  write('tuesday');
+  incus.ok('backup restore offsite db old');
+  incus.ok('start old');
+  expect(incus.ok('exec old -- cat /data/day /day /uploads/day').trim()).toBe('monday\nmonday\nmonday');
+  expect(incus.ok('config show old')).not.toContain('the-db');
+  incus.ok('delete old --force');
+});
+
+test('a restore in place takes all of it back, and keeps what it replaces', () => {
+  const restore = 'backup restore offsite --stack shop --in-place';
+  incus.ok('stop db --force');
+  expect(incus.refused(restore)).toContain('Instance "web" is running');
+  incus.ok('start db');
+  expect(incus.ok(`${restore} --restart --dry-run`)).toContain(`Replace the data in ${shop}/data`);
+  expect(days()).toEqual(['tuesday']);
+  const [kept] = /before-restore-[\w-]+/.exec(incus.ok(`${restore} --restart`)) ?? [];
+  expect(days()).toEqual(['monday']);
+  expect(readdirSync(shop)).toEqual(['data', `data.${kept}`, 'day', `day.${kept}`]);
+  const snapshot = join(incus.daemon.dir, `storage-pools/default/custom-snapshots/default_uploads/${kept}`);
+  for (const path of [`${shop}/data.${kept}`, snapshot]) expect(readFileSync(join(path, 'day'), 'utf8')).toBe('tuesday\n');
+});
+
+test('one command restores it on an empty server, with its addresses', async () => {
+  const before = leases();
+  await loseServer();
+  rmSync(shop, { recursive: true });
+  await startServer();
+  incus.ok('backup restore offsite --stack shop --start');
+  expect([days(), leases()]).toEqual([['monday'], before]);
+  expect(readdirSync(shop)).toEqual(['data', 'day']);
+  expect(incus.ok('stack list -f csv')).toMatch(/^shop,RUNNING/);
+});
+
+test('the deletion of a backup takes its whole set', () => {
+  incus.ok(`backup delete offsite ${incus.ok('backup list offsite db -f csv -c I').trim()}`);
+  expect(incus.ok('backup list offsite -f csv')).toBe('');
+});
