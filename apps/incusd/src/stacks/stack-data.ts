@@ -2,7 +2,7 @@ import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js
 import { PATH_VOLUME_KEYS, type PathVolume, type StackData } from '@incus/api/server/stack-data.js';
 import { findAppliedSet } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
-import { findStorageVolumeById } from '@incus/db/repositories/storage/storage-volume-rows.js';
+import { findVolumeById } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { View } from '@incus/db/store/store.js';
 import type { Caller } from '../core/access/caller.js';
 import { mayHandleFiles } from '../projects/sets/file-rights.js';
@@ -30,7 +30,7 @@ export function stackDataOf(view: View, caller: Caller, set: string, services: r
 }
 
 function pathVolumeOf(view: View, { id, pool, name }: StackVolume): PathVolume | undefined {
-  const config = findStorageVolumeById(view, id)?.config ?? {};
+  const config = findVolumeById(view, id)?.config ?? {};
   const path = config[PATH_VOLUME_KEYS.path];
   if (path === undefined) return undefined;
   return {
