@@ -6,7 +6,9 @@ import { APPLY_KEYS } from '@incus/api/server/apply.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { Undo } from '@incus/base/undo.js';
 import { listPortsOfInstance } from '@incus/db/repositories/networks/mesh.repository.js';
-import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstance, getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Tx } from '@incus/db/store/store.types.js';
+import { keepRenamedService } from '@incus/db/repositories/projects/renamed-services.repository.js';
 import { BackupCatalog, type FoundBackup } from '../protection/backups/core/backup-catalog.js';
 import { StoreOf } from '../core/store.port.js';
 import { BackupRestores } from '../protection/backups/restoring/backup-restores.js';
@@ -24,6 +26,7 @@ import { objectsOfSets, type SetObject } from '../projects/sets/set-objects.js';
 import { requireFreeName } from '../instances/create/new-instance-planner.js';
 import type { Place } from '../protection/backups/restoring/set-volumes.js';
 import { leftOutText } from '../protection/backups/core/host-data.js';
+import { describedNameOf } from '../projects/sets/set-marks.js';
 import { SetWorkflows } from './apply/run/set-workflows.js';
 import { recordSource } from './apply/updates/stack-history.js';
 
@@ -62,7 +65,8 @@ export class StackRestores {
       throw invalid(`A stack is restored into a project of its former name: ${quote(mark.split('/')[0] ?? '')}`);
     const objects = (): SetObject[] => this.store.readNow((view) => objectsOfSets(view, prefix));
     const before = objects();
-    if (before.some(({ kind }) => kind === 'instance')) throw conflict('The stack has services. Use --in-place, or take it down first');
+    if (before.some(({ kind }) => kind === 'instance'))
+      throw conflict('The stack has services. Use --in-place, or take it down with its volumes');
     for (const { backup } of services) this.store.readNow((view) => requireFreeName(view, caller.project, backup.name));
     await Undo.run(async (undo) => {
       undo.add('delete what was restored', async () => {
@@ -74,7 +78,8 @@ export class StackRestores {
       const restored = new Map<string, Place>();
       for (const service of services) {
         held.workflow.check();
-        await this.restores.createInstance(caller, service, { name: service.backup.name, pool }, work, { restored });
+        await this.restores.createInstance(caller, service, { name: service.backup.name, pool }, work, { restored, undo });
+        await held.workflow.transaction((tx) => keepIfRenamed(tx, getInstance(tx, caller.project, service.backup.name), prefix));
       }
     });
     await held.update({ written: { ...held.record.written, ...definition.written } });
@@ -97,6 +102,12 @@ export class StackRestores {
           note(`Instance ${instance} had the address ${former[field]}. To get it back, set ${field}.address of its NIC ${device}`);
     }
   }
+}
+
+function keepIfRenamed(tx: Tx, instance: InstanceRecord, prefix: string): void {
+  const mark = instance.config[APPLY_KEYS.set] ?? '';
+  const name = describedNameOf(instance);
+  if (name !== instance.name && mark.startsWith(prefix)) keepRenamedService(tx, { id: instance.id, mark, name });
 }
 
 async function createNetwork({ caller, steps }: Run, network: StackDefinition['networks'][number]): Promise<void> {

@@ -81,7 +81,8 @@ export async function chooseBackup(repository: Located, subject: Subject, { at, 
   return found;
 }
 
-export const isComplete = ({ volumes = [] }: RepositoryBackup): boolean => volumes.every(({ backup }) => backup !== '');
+export const isComplete = ({ volumes = [], stack, series }: RepositoryBackup): boolean =>
+  [...volumes, ...(stack?.series === series ? stack.services : [])].every(({ backup }) => backup !== '');
 
 /** Those of the object that has the name now. Only if it has none, those of earlier ones, and last those of other servers. */
 function candidates(backups: readonly RepositoryBackup[], { type, name, pool }: Subject, project: string): readonly RepositoryBackup[] {

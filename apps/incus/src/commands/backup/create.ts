@@ -8,7 +8,7 @@ import { printLine } from '../../output/stdio.js';
 import { locate } from '../objects/kind.js';
 import { BUCKETS_EXTENSION, REPOSITORY } from './repository-kind.js';
 import { shortId, subjectOf, subjectText, volumeFlag, bucketFlag, isInPool } from './subject.js';
-import { serviceOfStack, stackFlag } from './stacks.js';
+import { partialText, serviceOfStack, stackFlag } from './stacks.js';
 
 export const create = command({
   name: 'create',
@@ -39,11 +39,8 @@ incus backup create offsite --server`,
     const done = await runOperation(client, Progress.timed(cli.quiet, 'Backing up'), { method: 'POST', url: `${url}/backups`, body });
     if (cli.quiet) return;
     const backup = done.metadata?.['backup'] as RepositoryBackup;
-    const lacking = (backup.stack?.services ?? []).filter((one) => one.backup === '').map(({ name }) => name);
-    const leftOut = [...(backup.left_out ?? []).filter((name) => name.startsWith('/')), ...lacking];
     // The sizes are those of one root disk.
     const sizes = subject.type === 'stack' ? '' : `: ${binarySize(backup.size)}, ${binarySize(backup.added)} added`;
-    const partial = leftOut.length === 0 ? '' : `. It is partial, without ${leftOut.join(', ')}`;
-    printLine(`Backup ${shortId(backup)} of ${subjectText(subject)} created${sizes}${partial}`);
+    printLine(`Backup ${shortId(backup)} of ${subjectText(subject)} created${sizes}${partialText(backup)}`);
   },
 });

@@ -12,7 +12,7 @@ import { REPOSITORY, SETS_EXTENSION } from './repository-kind.js';
 import { shortId, subjectOf, subjectText, volumeFlag, bucketFlag } from './subject.js';
 import { parseDeviceOverrides, parseKeyValues } from '../../input/key-values.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { STACK_BACKUPS_EXTENSION, stackFlag } from './stacks.js';
+import { partialText, STACK_BACKUPS_EXTENSION, stackFlag } from './stacks.js';
 import { restoreStack } from './restore-stack.js';
 
 export const restore = command({
@@ -112,6 +112,6 @@ incus backup restore offsite --bucket default/photos
       name: name || subject.name,
       pool: body.pool || (body.in_place ? subject.pool : backup.pool),
     });
-    if (!cli.quiet) printLine(`Backup ${shortId(backup)} of ${localDate(backup.created_at)} restored as ${restored}`);
+    if (!cli.quiet) printLine(`Backup ${shortId(backup)} of ${localDate(backup.created_at)} restored as ${restored}${partialText(backup)}`);
   },
 });

@@ -2,6 +2,7 @@
 import { IncusClient, path } from '@incus/client/incus-client.js';
 import type { Stack } from '@incus/api/server/stack.js';
 import type { Instance } from '@incus/api/instances/instance.js';
+import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import { textFlag } from '../../cli/flags.js';
 import { quoted } from '../../output/go-text.js';
 
@@ -20,4 +21,11 @@ export async function serviceOfStack(client: IncusClient, name: string): Promise
   const found = whole.find(({ expanded_config: config }) => config?.['backups.repository']) ?? whole[0];
   if (found === undefined) throw new Error(`Stack ${quoted(name)} has no service with backups.volumes=stack. Apply its file again`);
   return found.name;
+}
+
+/** The end of a command's last line: the host paths and services that a backup lacks. Empty if there are none. */
+export function partialText({ stack, left_out: leftOut = [] }: RepositoryBackup): string {
+  const services = (stack?.services ?? []).filter(({ backup }) => backup === '').map(({ name }) => name);
+  const names = [...leftOut.filter((name) => name.startsWith('/')), ...services];
+  return names.length === 0 ? '' : `. It is partial, without ${names.join(', ')}`;
 }

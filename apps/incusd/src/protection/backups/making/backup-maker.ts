@@ -28,7 +28,7 @@ import { ensureBackupJob, updateBackupJob } from '@incus/db/repositories/backups
 import { insertBackupRecord } from '@incus/db/repositories/backups/backup-records.repository.js';
 import { listSeriesHolders, noteBackupOfSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
 import { pastMs } from '@incus/base/clock.js';
-import { leftOutText } from '../core/host-data.js';
+import { hostMountsOn, leftOutText } from '../core/host-data.js';
 import { BucketBackups } from './bucket-backups.js';
 import { hostMembers } from './host-members.js';
 
@@ -102,7 +102,8 @@ export class BackupMaker {
       for (const member of planned) members.push({ ...member, series: await seriesFor(this.store, member, order) });
       return members;
     };
-    const onHost = await hostMembers(subject, plan.paths, order);
+    const ofMember = plan.paths.size === 0 ? [] : this.store.readNow((view) => hostMountsOn(view, this.thisMember.id));
+    const onHost = await hostMembers(subject, plan.paths, ofMember, order);
     const whole = {
       members: [...onHost.members, ...(await withSeries(plan.members))],
       leftOut: [...plan.leftOut, ...onHost.leftOut],

@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { IncompleteSnapshot, MissingParent } from '@incus/drivers/restic/save-files.js';
 import { conflict, publicMessageOf } from '@incus/base/fault.js';
+import { Locks } from '@incus/base/locks.js';
 import { hasDisk } from '../core/subjects.js';
 import type { BackupOrder } from '../core/work-order.js';
 import { whenUnlocked } from './answering.js';
@@ -16,17 +17,23 @@ type Discard = (ids: readonly string[]) => Promise<void>;
 /** Stores an instance and its volumes as they were at one instant. A volume by itself is a set of one. */
 @Injectable()
 export class SetBackups {
+  /** By stack. Two backups of one would each hold a service that the other has to freeze. */
+  private readonly locks = new Locks();
+
   constructor(
     @Inject(SubjectDescriptions) private readonly descriptions: SubjectDescriptions,
     @Inject(FileBackups) private readonly files: FileBackups,
     @Inject(DiskBackups) private readonly disks: DiskBackups,
   ) {}
 
-  /**
-   * The root disks of the other services of a stack follow one by one, so that each waits only for its own. The data stays if one fails.
-   * @returns The subject of the job comes last.
-   */
-  async save(plan: SetPlan, order: BackupOrder, discard: Discard): Promise<readonly Stored[]> {
+  /** @returns The subject of the job comes last. */
+  save(plan: SetPlan, order: BackupOrder, discard: Discard): Promise<readonly Stored[]> {
+    const work = (): Promise<readonly Stored[]> => this.saveSet(plan, order, discard);
+    return plan.stack === undefined ? work() : this.locks.run(`${plan.members.at(-1)?.subject.project}/${plan.stack.name}`, work);
+  }
+
+  /** The root disks of the other services of a stack follow one by one, so that each waits only for its own. The data stays if one fails. */
+  private async saveSet(plan: SetPlan, order: BackupOrder, discard: Discard): Promise<readonly Stored[]> {
     const main = await this.saveInstant(plan, order, discard);
     const stored = main.stored.toSorted((a, b) => plan.members.indexOf(a.member) - plan.members.indexOf(b.member));
     const omissions = [stored.at(-1)?.omission];
@@ -37,6 +44,8 @@ export class SetBackups {
         stored.unshift(...(await this.saveInstant({ members: [member], leftOut: [] }, order, discard, main)).stored);
       } catch (error) {
         if (error instanceof IncompleteSnapshot) await discard([error.id]);
+        if (order.signal.aborted) await discard(stored.map(({ id }) => id));
+        order.signal.throwIfAborted();
         omissions.push(`The backup lacks the service ${name}: ${publicMessageOf(error)}`);
       }
     }

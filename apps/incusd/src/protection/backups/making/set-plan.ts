@@ -31,6 +31,7 @@ export interface Member {
 export interface HostSource {
   readonly path: string;
   readonly isFile: boolean;
+  readonly writers: readonly InstanceRecord[];
   /** Of the volume that it is stored as. */
   readonly name: string;
 }

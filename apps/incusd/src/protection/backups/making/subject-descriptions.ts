@@ -18,7 +18,6 @@ import { homeTag, labelsOf, pathTag } from '../core/backup-labels.js';
 import { findSubject, shownName, type Subject } from '../core/subjects.js';
 import { describeReferences } from '../../../instances/exports/export-references.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { HostSource, Member } from './set-plan.js';
 
 export interface Description {
@@ -29,7 +28,7 @@ export interface Description {
   /** `index.yaml`, as in an export without snapshots. */
   readonly index: string;
   /** Set for a path of the host. `subject`, `volume` and `pool` are then those of the set's instance. */
-  readonly host?: HostSource & { readonly writers: readonly InstanceRecord[] };
+  readonly host?: HostSource;
 }
 
 /** What a backup says about its instance or volume. */
@@ -43,7 +42,7 @@ export class SubjectDescriptions {
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
   ) {}
 
-  ofMember({ subject, series, host, mounts }: Member): Description {
+  ofMember({ subject, series, host }: Member): Description {
     const described = this.of(subject, series);
     if (host === undefined) return described;
     const { name, path } = host;
@@ -54,7 +53,7 @@ export class SubjectDescriptions {
       const config = describeVolume(view, volume, false);
       return {
         ...described,
-        host: { ...host, writers: mounts.filter(({ isWritable }) => isWritable).map(({ instance }) => instance) },
+        host,
         labels: { host: series, tags: [...tags, home, pathTag(path)] },
         index: backupIndexYaml({ name, backend: 'dir', pool: volume.pool, snapshots: [], optimized: false, type: 'custom', config }),
       };

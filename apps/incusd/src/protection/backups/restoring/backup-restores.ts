@@ -13,6 +13,7 @@ import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume
 import { isCopyOfService } from '@incus/api/instances/copy-rules.js';
 import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { isRootDisk } from '@incus/api/devices/devices.js';
+import { Undo } from '@incus/base/undo.js';
 import { demandInProject } from '../../../core/access/authorizer.js';
 import { type Caller, link } from '../../../core/access/caller.js';
 import { InstanceImportService } from '../../../instances/exports/instance-import.service.js';
@@ -31,11 +32,13 @@ import { asCopy, withConfig } from '../../../instances/exports/import-overrides.
 import { requireFreeName } from '../../../instances/create/new-instance-planner.js';
 import { leftOutText } from '../core/host-data.js';
 import { BucketRestores } from './bucket-restores.js';
-import { createPath, hasData, hostTargetOf } from './host-restores.js';
+import { createPaths, hostTargetOf } from './host-restores.js';
 
 export interface InstanceOptions {
   /** For a service among others. It takes only the parts that it mounts, and notes their places here. */
   readonly restored?: Map<string, Place>;
+  /** Gets the host paths that it creates. */
+  readonly undo?: Undo;
   /** For a drill: the description of the copy. */
   readonly trial?: DescribedBackup;
 }
@@ -81,11 +84,12 @@ export class BackupRestores {
     found: FoundBackup,
     post: RepositoryBackupRestorePost,
     work: RestoreWork,
-    { restored, trial }: InstanceOptions = {},
+    { restored, trial, undo }: InstanceOptions = {},
   ): Promise<void> {
     const [{ project }, { backup }, { name, pool }] = [caller, found, post];
     const read = trial ?? (await describedInstance(found, work.signal));
-    const isCopy = trial === undefined && isCopyOfService({ ...read.config.container, name: backup.name }, name);
+    const isInOtherProject = backup.stack !== undefined && (backup.owner?.project ?? project) !== project;
+    const isCopy = trial === undefined && (isInOtherProject || isCopyOfService({ ...read.config.container, name: backup.name }, name));
     const described = withProfiles(isCopy ? asCopy(read) : read, post.profiles);
     const [keys, devices] = [post.config ?? {}, post.devices ?? {}];
     const paths = trial === undefined ? this.hostTargets(caller, backup, devices, isCopy) : [];
@@ -115,11 +119,7 @@ export class BackupRestores {
       dependents.push({ ...dependent, volume: { ...dependent.volume, config: config ?? {} } });
     }
     await this.createOthers(caller, found, steps, work);
-    for (const { part, path } of paths.filter((one) => !restored?.has(one.part.series))) {
-      if (await hasData(path)) work.warn(`${path} is not restored, and keeps its present content`);
-      else await createPath(path, part, partOf(found, part), work);
-      restored?.set(part.series, part);
-    }
+    await createPaths(paths, { found, described, restored, undo }, work);
     for (const { part, place } of steps) if (part.series !== '') restored?.set(part.series, place);
     if (restored === undefined && backup.left_out?.length) work.warn(leftOutText(backup.left_out));
     const fillOf = (device?: string): Fill => {

@@ -11,14 +11,20 @@ import { conflict, invalid } from '@incus/base/fault.js';
 import { SINGLE_FILE_NAME, VOLUME_NAME } from '@incus/drivers/restic/volume-stage.js';
 import { restoreVolume } from '@incus/drivers/restic/restore-volume.js';
 import { runOk } from '@incus/drivers/host/programs/process.js';
+import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
+import { Undo } from '@incus/base/undo.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { isAdministrator } from '../core/backup-rights.js';
-import { mayReachHost } from '../core/host-data.js';
+import { mayReachHost, mountsPart } from '../core/host-data.js';
 import type { FoundBackup } from '../core/backup-catalog.js';
-import type { RestoreWork } from './backup-reading.js';
+import { partOf, type RestoreWork } from './backup-reading.js';
+import type { Place } from './set-volumes.js';
 
 /** A forged backup could take over the host through a new file in these, so the user has to name them. */
 const OF_THE_SYSTEM = /^\/((etc|usr|s?bin|lib\w*|boot|dev|proc|sys|run|var\/(spool|run))(\/|$)|$|(root|home\/[^/]+)\/\.)/;
+
+const TREE_MS_MAX = 3600_000;
 
 /** It is stored in workflows. */
 export interface PathSwap {
@@ -35,26 +41,28 @@ export function hostTargetOf(view: View, caller: Caller, { path }: BackupVolume,
   return path === resolve(path) && !OF_THE_SYSTEM.test(path) ? path : undefined;
 }
 
-export async function hasData(path: string): Promise<boolean> {
+async function hasData(path: string): Promise<boolean> {
   const found = await ifPresent(stat(path));
-  return found !== undefined && (!found.isDirectory() || (await readdir(path)).length > 0);
+  return found !== undefined && (!found.isDirectory() || (await readdir(path)).some((name) => name !== 'lost+found'));
 }
 
 /** @throws Fault `invalid` for a path that cannot be renamed */
 export async function planSwap(given: string, { device, file }: BackupVolume): Promise<PathSwap> {
   const path = (await ifPresent(realpath(given))) ?? given;
   if ((await mountPointsBelow(path)).length > 0)
-    throw invalid(`A file system is mounted at or below ${path}. Unmount it, or restore elsewhere with --device ${device},source=PATH`);
+    throw invalid(`A file system is mounted at or below ${path}. Unmount it, or restore the instance with --device ${device},source=PATH`);
   return { path, stage: join(dirname(path), `.incus-restore-${randomBytes(8).toString('hex')}`), isFile: file === true };
 }
 
-export async function fillStage({ stage }: PathSwap, { restic, backup }: FoundBackup, work: RestoreWork): Promise<void> {
-  const directory = join(stage, VOLUME_NAME);
-  await mkdir(dirname(stage), { recursive: true, mode: 0o755 });
-  await mkdir(directory, { recursive: true, mode: 0o700 });
-  const { progress, warn, signal } = work;
+async function fill(directory: string, { restic, backup }: FoundBackup, { progress, warn, signal }: RestoreWork): Promise<void> {
   await restoreVolume(restic, { snapshot: backup.id, directory, signal, onProgress: progress.step('Writing'), onOmission: warn });
-  await runOk(['sync', '--file-system', '--', stage], { signal, timeoutMs: 3600_000 });
+  await runOk(['sync', '--file-system', '--', directory], { signal, timeoutMs: TREE_MS_MAX });
+}
+
+export async function fillStage({ stage }: PathSwap, source: FoundBackup, work: RestoreWork): Promise<void> {
+  await mkdir(dirname(stage), { recursive: true, mode: 0o755 });
+  await mkdir(join(stage, VOLUME_NAME), { recursive: true, mode: 0o700 });
+  await fill(join(stage, VOLUME_NAME), source, work);
 }
 
 /** Safe to repeat. @param suffix Keeps the present content as `PATH.SUFFIX`. */
@@ -71,11 +79,49 @@ export async function finishSwap(swap: PathSwap, suffix: string | undefined): Pr
 
 /** `rm` follows no link that a guest has left in the tree. */
 export async function removeStage({ stage }: PathSwap): Promise<void> {
-  await runOk(['rm', '-rf', '--one-file-system', '--', stage], { timeoutMs: 3600_000 });
+  await runOk(['rm', '-rf', '--one-file-system', '--', stage], { timeoutMs: TREE_MS_MAX });
 }
 
-/** For a path that is missing or empty. */
-export async function createPath(path: string, part: BackupVolume, source: FoundBackup, work: RestoreWork): Promise<void> {
+interface PathOwner {
+  readonly found: FoundBackup;
+  readonly described: DescribedBackup;
+  /** See `InstanceOptions`. */
+  readonly restored: Map<string, Place> | undefined;
+  readonly undo: Undo | undefined;
+}
+
+/** Writes those that are missing or empty. @throws Fault `conflict` if a stack would get data of a different time */
+export async function createPaths(
+  paths: readonly { readonly part: BackupVolume; readonly path: string }[],
+  { found, described, restored, undo }: PathOwner,
+  work: RestoreWork,
+): Promise<void> {
+  for (const { part, path } of paths) {
+    const disks = Object.values(described.config.container.expandedDevices).filter((disk) => mountsPart(disk, part));
+    if (restored !== undefined && (restored.has(part.series) || disks.length === 0)) continue;
+    if (!(await hasData(path))) {
+      await createPath(path, part, partOf(found, part), work);
+      undo?.add(`empty ${path}`, () => empty(path, part));
+      restored?.set(part.series, part);
+    } else if (restored !== undefined && disks.some(({ readonly }) => !isTrue(readonly)))
+      throw conflict(`${path} has data. Move it away, or bring the stack up and restore it with --in-place`);
+    else work.warn(`${path} is not restored, and keeps its present content`);
+  }
+}
+
+async function empty(path: string, { file }: BackupVolume): Promise<void> {
+  const foreign = ['-path', `${path}/lost+found*`];
+  await runOk(['find', '-H', path, '-xdev', '-mindepth', file ? '0' : '1', '-not', ...foreign, '-delete'], { timeoutMs: TREE_MS_MAX });
+}
+
+async function createPath(path: string, part: BackupVolume, source: FoundBackup, work: RestoreWork): Promise<void> {
+  const real = (await ifPresent(realpath(path))) ?? path;
+  // A data disk cannot be renamed.
+  if (!part.file && (await mountPointsBelow(real)).includes(real))
+    return Undo.run((undo) => {
+      undo.add(`empty ${path}`, () => empty(path, part));
+      return fill(real, source, work);
+    });
   const swap = await planSwap(path, part);
   try {
     await fillStage(swap, source, work);

@@ -5,6 +5,7 @@ import { Store } from '@incus/db/store/store.js';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volume-rows.js';
+import { isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Replacement } from '../../../instances/in-place/instance-replacement.js';
 import { type Mount, mountsOf, stackOf } from '../../../projects/sets/workloads.js';
 import type { NewContent } from '../../../storage/volume-exports/volume-replacements.js';
@@ -13,7 +14,7 @@ import type { Caller } from '../../../core/access/caller.js';
 import { instanceSubject, type Subject } from '../core/subjects.js';
 import { demand } from '../../../core/access/authorizer.js';
 import { objectOf } from '../core/backup-rights.js';
-import { includedPaths, mountsPart } from '../core/host-data.js';
+import { hostMountsOn, includedPaths, isAtOrBelow, isRedirected, mountsPart, sourceOf } from '../core/host-data.js';
 import { planVolumes, type VolumeStep, withVolumes } from './set-volumes.js';
 import { hostTargetOf, type PathSwap, planSwap } from './host-restores.js';
 import { describedInstance, describedVolume, fillFrom, partOf, type RestoreWork, servicesOfBackup } from './backup-reading.js';
@@ -63,7 +64,7 @@ export async function planInPlace(store: Store, subject: Subject, order: InPlace
   const changed = new Set([...instances, ...mounts.filter(isReplaced)].map((one) => one.instance.id));
   const users = services.filter(({ id }) => changed.has(id));
   for (const user of users) demand(caller, 'can_edit', objectOf(instanceSubject(user)));
-  return { instances, volumes, steps, users, paths: await planPaths(store, mounts, order) };
+  return { instances, volumes, steps, users, paths: await planPaths(store, instance.nodeId, mounts, order) };
 }
 
 /** The root disks and the configuration of the other services. */
@@ -78,7 +79,7 @@ async function planServices(
     const instance = services.find((one) => one.name === owner?.name && one.project === owner.project);
     if (instance === undefined)
       throw invalid(
-        `The stack no longer has the ${quote(name)} that the backup was made of. Take it down, and restore it without --in-place`,
+        `The stack no longer has the ${quote(name)} that the backup was made of. Take it down with its volumes, and restore it without --in-place`,
       );
     const own = steps.map((step) => ({ ...step, isDependent: step.action === 'replace' }));
     const backup = withVolumes(await describedInstance(source, work.signal), own);
@@ -89,7 +90,12 @@ async function planServices(
 }
 
 /** Data is replaced only where the instances still keep theirs, or where the user says so. */
-async function planPaths(store: Store, mounts: readonly Mount[], { caller, found, post }: InPlaceOrder): Promise<InPlacePlan['paths']> {
+async function planPaths(
+  store: Store,
+  nodeId: number,
+  mounts: readonly Mount[],
+  { caller, found, post }: InPlaceOrder,
+): Promise<InPlacePlan['paths']> {
   const included = store.readNow((view) => includedPaths(view, mounts));
   const planned = [];
   for (const part of found.backup.volumes ?? []) {
@@ -102,6 +108,13 @@ async function planPaths(store: Store, mounts: readonly Mount[], { caller, found
       throw invalid(
         `The backup holds ${part.path}, which no disk with source.backup=true mounts now. An administrator can name a path with --device ${part.device},source=PATH`,
       );
+    const everyone = store.readNow((view) => hostMountsOn(view, nodeId));
+    if (await isRedirected(path, everyone))
+      throw invalid(`${path} leads through a symbolic link that an instance can change. Remove that link`);
+    const others = everyone.filter(
+      (one) => isAtOrBelow(sourceOf(one), path) && !mounts.some(({ instance }) => instance.id === one.instance.id),
+    );
+    if (others.some(isOfRunning)) throw invalid(`A different instance uses ${path}. Stop it for a restore in place`);
     planned.push({ swap: await planSwap(path, part), source: partOf(found, part) });
   }
   return planned;

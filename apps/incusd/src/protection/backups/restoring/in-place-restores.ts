@@ -93,7 +93,16 @@ export class InPlaceRestores {
       return operation.updateMetadata({ plan: [...stops, ...(kept ? [`Keep the present data in ${kept}`] : []), ...linesOfPlan(plan)] });
     }
     const replace = (): Promise<void> => this.writer.write(plan, order, snapshot);
-    await this.workflow.run(caller, { subject, restarted, swaps, suffix, replace, signal: work.signal });
+    await this.workflow.run(caller, {
+      subject,
+      users: plan.users,
+      restarts: post.restart === true,
+      hasServices: plan.instances.length > 1,
+      swaps,
+      suffix,
+      replace,
+      signal: work.signal,
+    });
     if (kept !== '') operation.updateMetadata({ kept: `The former data is in ${kept}` });
   }
 }

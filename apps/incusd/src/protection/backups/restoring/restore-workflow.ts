@@ -23,14 +23,24 @@ const GENERATION_KEY = 'volatile.uuid.generation';
 interface RestoreState {
   /** The IDs of the instances that the workflow stops, in the order in which they start. */
   readonly stopped?: readonly number[];
-  /** The host paths follow the instance: they are swapped if it no longer has this generation. */
-  readonly paths?: { readonly swaps: readonly PathSwap[]; readonly id: number; readonly generation: string; readonly suffix?: string };
+  readonly followers?: Followers;
+  readonly hasEnded?: boolean;
+}
+
+/** What has to follow the subject, which is restored once it no longer has this generation. */
+interface Followers extends Pick<RestoreRequest, 'swaps' | 'suffix' | 'hasServices'> {
+  readonly id: number;
+  readonly generation: string;
+  readonly users: readonly number[];
 }
 
 export interface RestoreRequest {
   readonly subject: Subject;
-  /** Those that run are stopped for the restore, and started again in this order. */
-  readonly restarted: readonly InstanceRecord[];
+  /** They must not run. With `restarts`, those that do are stopped, and started again in this order. */
+  readonly users: readonly InstanceRecord[];
+  readonly restarts: boolean;
+  /** Further services are replaced after the subject. */
+  readonly hasServices: boolean;
   readonly swaps: readonly PathSwap[];
   /** See `finishSwap`. */
   readonly suffix: string | undefined;
@@ -47,7 +57,7 @@ export class RestoreWorkflow {
   readonly kind: WorkflowKind<RestoreState, Caller, RestoreRequest> = {
     name: 'restore-in-place',
     recoveryTitle: 'Starting instance after a restore',
-    advice: 'If the instance stays stopped, start it',
+    advice: 'If an instance stays stopped, repeat the restore, and start it',
     isLocal: true,
     recoveryContext: (daemon) => daemon,
     steps: [
@@ -60,7 +70,7 @@ export class RestoreWorkflow {
       {
         name: 'replace',
         do: (workflow, request) => this.replace(workflow, request),
-        undo: (workflow) => this.settlePaths(workflow),
+        undo: (workflow) => this.settle(workflow),
         isTemporary: true,
       },
     ],
@@ -80,11 +90,11 @@ export class RestoreWorkflow {
     return this.workflows.run(this.kind, { project: caller.project, objects: () => objects, signal, state: {}, context: caller, request });
   }
 
-  private async stop(workflow: Restore, { restarted, signal }: RestoreRequest): Promise<void> {
-    if (restarted.length === 0) return;
-    const held = restarted.map(({ id }): HeldObject => ({ type: 'instance', id }));
+  private async stop(workflow: Restore, { users, restarts, signal }: RestoreRequest): Promise<void> {
+    if (!restarts) return;
+    const held = users.map(({ id }): HeldObject => ({ type: 'instance', id }));
     await workflow.hold(held, { pausesRestarts: true });
-    const running = restarted.flatMap(({ id, name }) => {
+    const running = users.flatMap(({ id, name }) => {
       const instance = this.findHere(id);
       if (instance === undefined) throw notFound(`Instance ${quote(name)} was moved or deleted`);
       if (!this.runtime.isRunning(id) && !isBetweenRestarts(instance.config)) return [];
@@ -107,18 +117,30 @@ export class RestoreWorkflow {
     });
   }
 
-  private async replace(workflow: Restore, { subject: { id }, swaps, suffix, replace }: RestoreRequest): Promise<void> {
-    if (swaps.length > 0)
-      await workflow.save({ paths: { swaps, suffix, id, generation: this.findHere(id)?.config[GENERATION_KEY] ?? '' } });
+  private async replace(workflow: Restore, { subject: { id }, users, swaps, suffix, hasServices, replace }: RestoreRequest): Promise<void> {
+    if (swaps.length === 0 && !hasServices) return replace();
+    const generation = this.findHere(id)?.config[GENERATION_KEY] ?? '';
+    await workflow.save({ followers: { id, generation, swaps, suffix, hasServices, users: users.map((one) => one.id) } });
     await replace();
+    await workflow.save({ hasEnded: true });
   }
 
-  /** An instance that has run since a crash has written to the former content, which then stays beside the path in any case. */
-  private async settlePaths({ state: { paths } }: Restore): Promise<void> {
-    if (paths === undefined) return;
-    const isRestored = (this.findHere(paths.id)?.config[GENERATION_KEY] ?? paths.generation) !== paths.generation;
-    const suffix = paths.suffix ?? (this.runtime.isRunning(paths.id) ? keptName() : undefined);
-    for (const swap of paths.swaps) await (isRestored ? finishSwap(swap, suffix) : removeStage(swap));
+  private async settle(workflow: Restore): Promise<string | undefined> {
+    const { followers, hasEnded, stopped = [] } = workflow.state;
+    if (followers === undefined) return undefined;
+    const { id, generation, swaps, suffix, users, hasServices } = followers;
+    if ((this.findHere(id)?.config[GENERATION_KEY] ?? generation) === generation) {
+      for (const swap of swaps) await removeStage(swap);
+      return undefined;
+    }
+    // After a crash they may have started on the former content, which is then kept in any case.
+    const running = users.filter((one) => this.runtime.isRunning(one));
+    // A newer version of a service could migrate the restored data.
+    const isMixed = hasServices && !hasEnded;
+    await workflow.save({ stopped: isMixed ? [] : users.filter((one) => stopped.includes(one) || running.includes(one)) });
+    for (const instance of running.toReversed().flatMap((one) => this.findHere(one) ?? [])) await this.shutDown(workflow.context, instance);
+    for (const swap of swaps) await finishSwap(swap, suffix ?? (running.length > 0 ? keptName() : undefined));
+    return isMixed ? 'The stack stays stopped, because only some of its services are restored' : undefined;
   }
 
   /** One that fails to start does not keep the others down. */

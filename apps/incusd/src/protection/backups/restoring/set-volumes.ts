@@ -15,6 +15,7 @@ import { attachmentsOf } from '@incus/db/repositories/storage/volume-attachments
 import type { View } from '@incus/db/store/store.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
 import { isRecovering } from '@incus/db/repositories/backups/backup-recovery.repository.js';
+import { APPLY_KEYS } from '@incus/api/server/apply.js';
 import { holdersOf } from '../core/series.js';
 import { mountsPart, pathInPart } from '../core/host-data.js';
 
@@ -78,8 +79,12 @@ export function planVolumes(
     const living = holder?.kind === 'volume' && find(holder)?.id === holder.id ? find(holder) : undefined;
     const facts = { view, part, find, wanted, isNamed, living, target };
     if (target.mode !== 'new') return [inPlace(facts, target.mode)];
-    if (target.restored && living === undefined && part.series !== '' && find(wanted) !== undefined)
-      throw conflict(`Volume ${quote(wanted.name)} exists, and is not the one that the backup was made of. Rename or delete it`);
+    // An external volume outlives the stack. Any other would not match the restored data.
+    const isExternal = living !== undefined && living.config[APPLY_KEYS.set] === undefined;
+    if (target.restored && part.series !== '' && !isExternal) {
+      if (find(wanted) === undefined) return [created(part, wanted, part.dependent)];
+      throw conflict(`Volume ${quote(wanted.name)} exists. Rename or delete it, or bring the stack up and restore it with --in-place`);
+    }
     const createdAt = described.config.dependents?.find((one) => one.pool.name === part.pool && one.volume.name === part.name)?.volume
       .createdAt;
     return [beside(facts, createdAt, (backup.left_out ?? []).includes(`${part.pool}/${part.name}`))];
@@ -180,7 +185,7 @@ function inPlace(facts: Facts, instanceId: number): VolumeStep {
   return living.contentType === 'iso' ? { ...common, action: 'attach', warning: '' } : { ...common, action: 'replace', volume: living };
 }
 
-export const isMounted = (part: BackupVolume, { config }: DescribedBackup): boolean =>
+const isMounted = (part: BackupVolume, { config }: DescribedBackup): boolean =>
   Object.values(config.container.expandedDevices).some((disk) => mountsPart(disk, part));
 
 function asVolumeDisk(disk: ConfigMap, { part, place }: VolumeStep): ConfigMap {
@@ -196,7 +201,10 @@ export function withVolumes(described: DescribedBackup, steps: readonly VolumeSt
     if (step?.part.path) return asVolumeDisk(disk, step);
     return step === undefined ? disk : withVolume(step.isDependent ? disk : withoutDependentKey(disk), step.place);
   };
-  const devices = Object.fromEntries(Object.entries(container.devices).map(([name, device]) => [name, follow(device)]));
+  const ofProfiles = Object.entries(container.expandedDevices).filter(([, disk]) =>
+    steps.some(({ part }) => part.path && mountsPart(disk, part)),
+  );
+  const devices = Object.fromEntries([...ofProfiles, ...Object.entries(container.devices)].map(([name, device]) => [name, follow(device)]));
   const arriving = steps.filter(isArriving).map(({ part }) => `${part.pool}/${part.name}`);
   const placed = steps.flatMap(({ part, place }) => [part, place].map(({ pool, name }) => `${pool}/${name}`));
   return {

@@ -159,7 +159,8 @@ const placeOf = (one: Named & Pick<Wanted, 'member'>): string => `${labelOf(one)
 /** A dependent volume, and one of a stack, gets the backup of its instance's instant, also if it has a later one. */
 function withSets(all: readonly Wanted[], backups: readonly FoundBackup[]): (one: Wanted) => Wanted {
   const byId = new Map(backups.map((backup) => [backup.id, backup]));
-  const parts = all.flatMap(({ backup }) => (backup?.volumes ?? []).filter(({ dependent }) => dependent || backup?.stack));
+  const sets = all.flatMap(({ backup }) => backup ?? []).sort(byTime);
+  const parts = sets.flatMap(({ volumes = [], stack }) => volumes.filter(({ dependent, backup }) => dependent || (stack && backup !== '')));
   const ofSeries = new Map(parts.map(({ series, backup }) => [series, byId.get(backup)]));
   return (one) => ({ ...one, backup: (one.backup && ofSeries.get(one.backup.series)) ?? one.backup });
 }
