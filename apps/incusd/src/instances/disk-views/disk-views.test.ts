@@ -150,6 +150,14 @@ test('a failed flush does not prevent the view, and a failed atInstant frees the
   expect(flush).toHaveBeenCalledTimes(2);
 });
 
+test('the error names a volume that one VM has twice', async () => {
+  await volume('doubled');
+  const reader = await vm('twice', 'doubled');
+  await slice.ok('PATCH', '/1.0/instances/twice', { devices: { again: { type: 'disk', pool: 'pool', source: 'doubled' } } });
+  expect(await power('twice', 'start')).toBe('');
+  await expect(reader.update()).rejects.toThrow('has it as several disks');
+});
+
 test('a disk that QEMU cannot export, or that two VMs use, needs a pool with clones', async () => {
   const shared = await volume('shared', { 'security.shared': 'true' });
   await shared.update();

@@ -19,7 +19,9 @@ type Opened = Map<number, DiskView | undefined>;
 
 const needsLock = ({ volume, users }: PlannedDisk): boolean => volume.type === 'custom' && users.length === 0;
 
-function cannotClone({ volume, device }: PlannedDisk): Fault {
+function cannotClone({ volume, device, users }: PlannedDisk): Fault {
+  if (users.length > 1 && new Set(users.map(({ instance }) => instance.id)).size === 1)
+    return conflict(`Volume ${quote(volume.name)} cannot be read: a running VM has it as several disks. Keep one of them, or stop the VM`);
   const [why, advice] =
     device === undefined
       ? ['other instances use it', 'Stop them']
