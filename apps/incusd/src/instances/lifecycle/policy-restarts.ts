@@ -4,6 +4,7 @@ import { EXIT_STATUS_KEY, type RestartPolicy, restartPolicyOf } from '@incus/api
 import { isTrue } from '@incus/api/values/go-text.js';
 import { publicMessageOf } from '@incus/base/fault.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { areRestartsPaused } from '@incus/db/repositories/workflows/workflows.repository.js';
 import { clock } from '../../core/clock.js';
@@ -93,7 +94,13 @@ export class PolicyRestarts {
     return this.pauses.has(id) && !this.runtime.isRunning(id);
   }
 
-  /** A stop during the pause. Must be called while holding the instance's lock. */
+  /** An evacuation has stopped it, and the restore of this member would start it. */
+  awaitsRestore(instance: InstanceRecord): boolean {
+    if (!isMeantToRun(instance) || this.runtime.isRunning(instance.id)) return false;
+    return this.store.readNow((view) => findNodeById(view, instance.nodeId))?.state === 'evacuated';
+  }
+
+  /** A stop during the pause, or before the restore. Must be called while holding the instance's lock. */
   async stopWaiting(instance: InstanceRecord, how: StopRecord): Promise<void> {
     await this.records.record(instance, how);
     this.forget(instance.id);

@@ -1,6 +1,15 @@
+import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { VolumeKey } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 
+const EVACUATION_ADVICE = '. An instance that an evacuation has stopped counts as running until you run "incus stop" for it';
+
 /** Whether an instance that runs, on whichever member, attaches the custom volume. The database knows of all of them. */
 export const isUsedByRunning = (view: View, volume: Omit<VolumeKey, 'type'>): boolean => attachmentsOf(view, volume).some(isOfRunning);
+
+/** The end of a refusal by {@link isUsedByRunning}. Usually empty. */
+export function adviceOnUsers(view: View, volume: Omit<VolumeKey, 'type'>): string {
+  const users = attachmentsOf(view, volume).filter(isOfRunning);
+  return users.some(({ instance }) => findNodeById(view, instance.nodeId)?.state === 'evacuated') ? EVACUATION_ADVICE : '';
+}

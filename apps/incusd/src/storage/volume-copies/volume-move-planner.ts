@@ -20,7 +20,7 @@ import { checkFree, findVolume } from '../custom-volumes/custom-volumes.js';
 import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { type NamedVolume, volumeType, type OwnVolume } from '../core/volume-names.js';
-import { isUsedByRunning } from '../core/volume-users.js';
+import { adviceOnUsers, isUsedByRunning } from '../core/volume-users.js';
 import { validateChanges } from '@incus/api/values/stored-values.js';
 import { ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
 import { refuseDependent, requireFitToDepend } from '../core/dependent-rules.js';
@@ -120,7 +120,7 @@ export class VolumeMovePlanner {
     checkFree(view, to);
     this.participants.check(view, volumeMoveOf(undefined, { from, to }));
     if (from.nodeId === to.nodeId && this.daemonVolumes.uses(from)) throw invalid('Volume is used by Incus itself and cannot be renamed');
-    if (isUsedByRunning(view, from)) throw invalid('Volume is still in use by running instances');
+    if (isUsedByRunning(view, from)) throw invalid(`Volume is still in use by running instances${adviceOnUsers(view, from)}`);
     const { driver } = this.mounts.usable(to.pool);
     validateChanges(from.config, from.config, (config) => driver.volumes.validate('custom', config, to.name, from.contentType));
     admitVolumeMove(view, from, to);

@@ -28,7 +28,7 @@ import { Snapshots } from '../snapshots/snapshots.js';
 import { findVolume } from '../custom-volumes/custom-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { addressOf, type NamedVolume, projectOfVolume, requireCustom } from '../core/volume-names.js';
-import { isUsedByRunning } from '../core/volume-users.js';
+import { adviceOnUsers, isUsedByRunning } from '../core/volume-users.js';
 import { VolumeSnapshotKind } from './volume-snapshot-kind.js';
 import { renderListedSnapshot, renderVolumeSnapshot, snapshotRef } from '../custom-volumes/volume-snapshot-render.js';
 import { reconcileVolumeSize } from '../core/disk-size-setting.js';
@@ -179,6 +179,7 @@ const shown = ({ project }: Caller, named: NamedVolume, snapshot: string): Opera
 });
 
 function requireRestorable(view: View, volume: StorageVolumeRecord, snapshot: string): void {
-  if (isUsedByRunning(view, volume)) throw new Fault('internal', 'Cannot restore custom volume used by running instances', EVERYDAY);
+  if (isUsedByRunning(view, volume))
+    throw new Fault('internal', `Cannot restore custom volume used by running instances${adviceOnUsers(view, volume)}`, EVERYDAY);
   if (findVolumeSnapshot(view, volume.id, snapshot) === undefined) throw notFound('Snapshot not found');
 }
