@@ -73,7 +73,7 @@ function chooseCommand(choice: Choice, { without }: Mix): Command {
     const [kind, maker] = choice.of(WEIGHTED);
     if (without.includes(kind)) continue;
     try {
-      return { kind, via: choice.member(), ...(maker.route === undefined ? {} : { route: maker.route }), ...maker.choose(choice) };
+      return { kind, via: choice.member(), route: maker.route, laterRoutes: maker.laterRoutes, ...maker.choose(choice) };
     } catch (error) {
       if (!(error instanceof Impossible)) throw error;
     }

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { ROOT } from '../harness/root.js';
 
 /** A command that takes longer hangs. */
-const COMMAND_MS = 120_000;
+export const COMMAND_MS = 120_000;
 export const HANG = 'no answer in time';
 
 export interface Invocation {

@@ -12,6 +12,7 @@ import { restoreInstance, restoreVolume } from './steps/snapshots.js';
 import type { Step } from './steps/step.js';
 import { deleteVolume } from './steps/volumes.js';
 import { isEmpty, MEMBERS, type State, volumeKey } from './world.js';
+import { deleteNetworkObject } from './steps/network-objects.js';
 
 type Steps = Generator<readonly [kind: string, step: Step]>;
 type Now = () => State;
@@ -22,7 +23,7 @@ const PLACE = { project: 'default', pool: 'default', member: MEMBERS[0], name: '
 export function* closingCommands(now: Now, restores: boolean, promised: readonly Protection[] = []): Generator<Command> {
   const parts = restores ? [members, snapshots, data, archive, () => restorable(now, promised), settings] : [members, data, settings];
   for (const part of parts)
-    for (const [kind, step] of part(now)) yield { via: MEMBERS[0], ...step, kind: `at the end, ${kind}`, mayFail: () => false };
+    for (const [kind, step] of part(now)) yield { via: MEMBERS[0], ...step, kind: `at the end, ${kind}`, mayFail: () => ({}) };
 }
 
 function* members(now: Now): Steps {
@@ -85,5 +86,7 @@ function* restorable(now: Now, promised: readonly Protection[]): Steps {
 function* settings(now: Now): Steps {
   for (const profile of Object.keys(now().world.profiles)) yield ['delete a profile', deleteProfile(profile)];
   for (const network of Object.keys(now().world.networks)) yield ['delete a network', deleteNetwork(network)];
+  for (const path of Object.keys(now().world.networkObjects))
+    if (path in now().world.networkObjects) yield ['delete an object of networks', deleteNetworkObject(path)];
   if (!isEmpty(now().world.repositories)) yield ['remove the repository', deleteRepository()];
 }

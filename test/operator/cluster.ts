@@ -17,7 +17,7 @@ import { Hosts } from './hosts.js';
 import { Lists } from './lists.js';
 import { Markers } from './markers.js';
 import { observe } from './observe.js';
-import { MEMBERS, PROXMOX_FILE, REPOSITORY, SHARED_POOL, type World } from './world.js';
+import { MEMBERS, PROXMOX_FILE, REPOSITORY, SHARED_POOL, UPLOAD, type World } from './world.js';
 import { Disks } from './disks.js';
 
 export class OperatedCluster {
@@ -66,6 +66,7 @@ export class OperatedCluster {
     chmodSync(this.work, 0o711);
     const image = execFileSync(process.execPath, [join(ROOT, 'tools/busybox-image.mjs'), this.work, ...(this.isReal ? [] : ['--fake'])]);
     writeFileSync(join(this.work, PROXMOX_FILE), markedVma());
+    writeFileSync(join(this.work, UPLOAD), UPLOAD);
     const sources = MEMBERS.map((member) => `--member-config ${member}:source=$PWD/${SHARED_POOL}`);
     for (const command of [
       // Whichever member is removed, another one has the image.
@@ -191,7 +192,7 @@ async function startMembers(isReal: boolean, hosts: Hosts | undefined, disks: Di
     const directory = disks?.directoryOf(member) ?? mkdtempSync(`/tmp/incus-ts-operator-${at + 1}-`);
     chmodSync(directory, 0o711);
     const daemon = TestDaemon.at(directory, isReal ? [] : ['--fake'], hosts?.all[at]?.within);
-    daemon.environment = { INCUS_TEST_BLOCKING_CALLS: '1' };
+    daemon.environment = { INCUS_TEST_BLOCKING_CALLS: '1', INCUS_REBOOT_COMMAND: `exec ${join(ROOT, 'bin/incus')} admin shutdown` };
     return daemon;
   });
   try {

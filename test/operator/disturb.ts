@@ -4,6 +4,7 @@ import { until } from '../fixtures/until.js';
 import type { OperatedCluster } from './cluster.js';
 import type { Stall } from './disks.js';
 import type { Disturbance } from './script.js';
+import { COMMAND_MS } from './clients.js';
 
 const RETURN_MS = 20_000;
 
@@ -34,6 +35,15 @@ async function stall(cluster: OperatedCluster, { disk: kind, member, forMs }: St
   } finally {
     disk.resume();
   }
+}
+
+/** Plays the host of a member that a command reboots. */
+export async function bootAfterShutdown(cluster: OperatedCluster, member: string, command: Promise<unknown>): Promise<void> {
+  const daemon = cluster.daemon(member);
+  let hasEnded = false;
+  void command.then(() => (hasEnded = true));
+  await until(() => hasEnded || !daemon.isRunning, 2 * COMMAND_MS, `${member} to shut down`, 100);
+  if (!daemon.isRunning) await daemon.launch();
 }
 
 /** Waits until the members see each other and run no operation, so that an unknown outcome is decided. */

@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
 import { parseSeed, runSeed } from '../../tools/test/seed.mjs';
-import { Operator, ROUND_STEPS } from './operator.js';
+import { Operator } from './operator.js';
 import { linesOf, type Outage, OUTAGE_KINDS } from './script.js';
 import { STEP_KINDS } from './steps/all.js';
 import { whyNoStalls } from './disks.js';
@@ -21,7 +21,7 @@ const { values } = parseArgs({
     outage: { type: 'string', multiple: true, default: [] },
     tenants: { type: 'string', default: '0.1' },
     stacks: { type: 'string', default: '0.15' },
-    round: { type: 'string', default: String(ROUND_STEPS) },
+    round: { type: 'string' },
     shrink: { type: 'string', default: '300' },
     without: { type: 'string', multiple: true, default: [] },
     only: { type: 'string', multiple: true, default: [] },
@@ -85,7 +85,7 @@ const { steps, succeeded, findings } = await new Operator({
   outageKinds: outageKinds(),
   tenants: numberOf('tenants', 1),
   stacks: numberOf('stacks', 1),
-  roundSteps: Math.max(1, numberOf('round', 1e9)),
+  roundSteps: values.round === undefined ? undefined : Math.max(1, numberOf('round', 1e9)),
   without: Object.keys(STEP_KINDS).filter((kind) => !isChosen(kind)),
   isReal: values.real,
   shrinkMs: 1000 * numberOf('shrink', 1e6),
@@ -94,7 +94,7 @@ const { steps, succeeded, findings } = await new Operator({
   ...(values.verbose ? { onAction: (action) => console.log(linesOf(action).join('\n')) } : {}),
 }).run();
 const untried = Object.keys(STEP_KINDS).filter((kind) => isChosen(kind) && !succeeded.includes(kind));
-if (untried.length > 0 && succeeded.some((kind) => kind in STEP_KINDS)) console.log(`Never succeeded: ${untried.join(', ')}`);
+if (untried.length > 0 && succeeded.some((kind) => kind in STEP_KINDS)) console.log(`Without a success: ${untried.join(', ')}`);
 console.log(
   `Seed ${seed}: ${steps} steps in ${Math.round(process.uptime())} s; ${succeeded.length} commands succeeded; ${succeeded.filter((kind) => kind === 'heal').length} instances and volumes healed; ${findings.length} findings`,
 );

@@ -1,7 +1,8 @@
 /** Reads the world from the API and the pools. */
+import type { InstanceReplication } from '@incus/api/instances/replication.js';
 import { APPLY_KEYS } from '@incus/api/server/apply.js';
 import type { Api } from '../harness/daemons/api-call.js';
-import type { ListPath, Lists } from './lists.js';
+import type { ListPath, Lists, ReadList } from './lists.js';
 import type { Markers } from './markers.js';
 import {
   emptyWorld,
@@ -47,7 +48,7 @@ export async function observe(api: Api, lists: Lists, markers: Markers): Promise
   const [members, profiles, networks, repositories, volumes, buckets, instances] = await Promise.all([
     list<{ server_name: string; status: string }>('cluster/members'),
     list<Configured>('profiles'),
-    list<{ name: string; managed: boolean }>('networks'),
+    list<{ name: string; type: string; managed: boolean }>('networks'),
     list<Listed>('x-backup-repositories'),
     Promise.all(POOLS.map((pool) => inPool<ListedVolume>(pool, `storage-pools/${pool}/volumes/custom`))),
     Promise.all(LOCAL_POOLS.map((pool) => inPool<Listed>(pool, `storage-pools/${pool}/buckets`))),
@@ -56,7 +57,8 @@ export async function observe(api: Api, lists: Lists, markers: Markers): Promise
 
   const world = { ...emptyWorld(), members: Object.fromEntries(members.map(({ server_name, status }) => [server_name, status])) };
   for (const { name, devices } of profiles) if (name !== 'default') world.profiles[name] = Object.values(devices)[0]?.['network'] ?? '';
-  for (const { name, managed } of networks) if (managed) world.networks[name] = true;
+  for (const { name, type, managed } of networks) if (managed) world.networks[name] = type;
+  world.networkObjects = await networkObjectsOf(world, list);
   for (const { name } of repositories) world.repositories[name] = true;
   for (const listed of volumes.flat()) {
     const [name = '', snapshot] = listed.name.split('/');
@@ -68,11 +70,35 @@ export async function observe(api: Api, lists: Lists, markers: Markers): Promise
   }
   for (const { project, pool, name, location: member } of buckets.flat()) {
     const place = { project, pool, name, member, type: 'bucket' } as const;
-    world.buckets[volumeKey(place)] = { ...place, marker: markers.read(place) };
+    const url = `/1.0/storage-pools/${pool}/buckets/${name}/keys?recursion=1&project=${project}&target=${member}`;
+    const [key] = await list<Config>('keys', url);
+    world.buckets[volumeKey(place)] = { ...place, marker: markers.read(place), hints: { accessKey: key?.['access-key'] } };
   }
   for (const listed of instances) world.instances[instanceKey(listed)] = instanceOf(listed, world, markers);
+  for (const { name, project, hints } of Object.values(world.instances)) {
+    if (hints.replicas === undefined) continue;
+    const { copies } = await api.get<InstanceReplication>(`/1.0/x-replication/${name}?project=${project}`);
+    hints.completeReplicas = copies.filter(({ status }) => status === 'current' || status === 'overdue').map(({ member }) => member);
+  }
   for (const path of markers.strays(world)) world.strays[path] = true;
   return world;
+}
+
+async function networkObjectsOf({ networks }: World, list: ReadList): Promise<World['networkObjects']> {
+  const found: World['networkObjects'] = {};
+  const read = async (path: ListPath, parent = ''): Promise<void> => {
+    for (const { name, listen_address, description = '' } of await list<Config>(path, `/1.0/${parent}${path}?recursion=1`))
+      found[`${parent}${path}/${name ?? listen_address}`] = description;
+  };
+  await read('network-zones');
+  for (const zone of Object.keys(found)) await read('records', `${zone}/`);
+  await read('network-acls');
+  await read('network-address-sets');
+  for (const name of Object.keys(networks).filter((one) => networks[one] === 'mesh')) {
+    await read('forwards', `networks/${name}/`);
+    await read('load-balancers', `networks/${name}/`);
+  }
+  return found;
 }
 
 const hintsOf = ({ project, config }: Listed, url: string): Hints => ({
@@ -81,7 +107,13 @@ const hintsOf = ({ project, config }: Listed, url: string): Hints => ({
   replicas: config['replication.members'],
   // The mark is the set and the URL of the object that it created. A copy has the mark of its source.
   isApplied: config[APPLY_KEYS.set]?.startsWith(`${project}/`) === true && config[APPLY_KEYS.set]?.includes(url) === true,
+  appliedAs: appliedPlaceOf(project, config[APPLY_KEYS.set]),
 });
+
+function appliedPlaceOf(project: string, mark = ''): Hints['appliedAs'] {
+  const [, pool, name] = /(\w+)\/volumes\/custom\/(\w+)/.exec(mark) ?? [];
+  return pool !== undefined && name !== undefined && mark.startsWith(`${project}/`) ? { pool, name } : undefined;
+}
 
 function instanceOf(listed: ListedInstance, world: World, markers: Markers): Instance {
   const { project, name, type, location: member, status } = listed;

@@ -14,14 +14,17 @@ import type { State } from './world.js';
 import { isCut } from './cuts.js';
 import { StackRound } from './stacks/stack-round.js';
 import type { Host } from './steps/step.js';
+import { neverSucceeded, succeededKinds, type Try } from './tally.js';
 
-export const ROUND_STEPS = 150;
+const ROUND_STEPS = 150;
+/** A stack has few states, and each of its steps takes seconds. */
+const STACK_ROUND_STEPS = 30;
 
 export interface OperatorOptions extends Mix {
   /** Round N uses this seed plus N. */
   readonly seed: number;
   readonly steps: number;
-  readonly roundSteps?: number;
+  readonly roundSteps?: number | undefined;
   /** The share of rounds that two tenants play instead of the administrator. */
   readonly tenants?: number;
   /** The share of rounds that work on one stack. */
@@ -50,7 +53,7 @@ interface Round {
   /** The commands after the script, if the last of them has the finding. */
   readonly closing: readonly Action[];
   readonly finding: Finding | undefined;
-  readonly succeeded: readonly string[];
+  readonly tries: readonly Try[];
 }
 
 export class Operator {
@@ -65,7 +68,8 @@ export class Operator {
   /** A finding ends its round, and the next round begins. */
   async run(): Promise<Summary> {
     const host = { isReal: this.options.isReal === true, hasRestic: existsSync(join(ROOT, '.build/native/restic')) };
-    const [findings, succeeded]: [string[], string[]] = [[], []];
+    const findings: string[] = [];
+    const tries: Try[] = [];
     const note = (report: string): void => {
       findings.push(report);
       this.options.onFinding?.(report);
@@ -73,13 +77,17 @@ export class Operator {
     let steps = 0;
     try {
       for (let seed = this.options.seed; steps < this.options.steps && !this.isInterrupted; seed++) {
-        const [random, length] = [new Seeded(seed), Math.min(this.options.steps - steps, this.options.roundSteps ?? ROUND_STEPS)];
+        const random = new Seeded(seed);
         const special = this.specialRoundOf(seed, host);
+        const length = Math.min(
+          this.options.steps - steps,
+          this.options.roundSteps ?? (special === 'stacks' ? STACK_ROUND_STEPS : ROUND_STEPS),
+        );
         if (special !== undefined) {
-          const { report, kinds } = await this.playSpecial(special, random, seed, length);
+          const played = await this.playSpecial(special, random, seed, length);
           steps += length;
-          succeeded.push(...kinds);
-          if (report !== undefined) note(report);
+          tries.push(...played.tries);
+          if (played.report !== undefined) note(played.report);
           continue;
         }
         const round = await this.play((state, at) => {
@@ -87,13 +95,14 @@ export class Operator {
           return at === length ? chooseEnding(random, state, this.options) : undefined;
         });
         steps += round.script.length;
-        succeeded.push(...round.succeeded);
+        tries.push(...round.tries);
         if (round.finding !== undefined) note(await this.report(round, seed));
       }
     } finally {
       await this.discardCluster();
     }
-    return { steps, succeeded, findings };
+    for (const report of neverSucceeded(tries)) note(report);
+    return { steps, succeeded: succeededKinds(tries), findings };
   }
 
   /** Not drawn from the round's own numbers, so that a seed gives the same commands with every share. */
@@ -104,21 +113,16 @@ export class Operator {
     return random.chance(stacks) ? 'stacks' : undefined;
   }
 
-  private async playSpecial(
-    name: SpecialRound,
-    random: Seeded,
-    seed: number,
-    steps: number,
-  ): Promise<{ report?: string; kinds: string[] }> {
+  private async playSpecial(name: SpecialRound, random: Seeded, seed: number, steps: number): Promise<{ report?: string; tries: Try[] }> {
     const cluster = (this.cluster ??= await this.startCluster());
     await cluster.clearArchive();
     const round = name === 'tenants' ? new TenantRound(cluster, random) : new StackRound(cluster, random, this.options.kills);
     const finding = await round.run(steps);
-    const kinds = round instanceof StackRound ? round.succeeded : Array.from({ length: round.succeeded }, () => 'tenant');
-    if (finding === undefined) return { kinds };
+    const { tries } = round;
+    if (finding === undefined) return { tries };
     await this.discardCluster();
     const lines = [...round.script, ...finding.details].map((line) => `  ${line}`);
-    return { report: [`${finding.title} (again: --${name} 1 --seed ${seed} --steps ${steps})`, ...lines].join('\n'), kinds };
+    return { report: [`${finding.title} (again: --${name} 1 --seed ${seed} --steps ${steps})`, ...lines].join('\n'), tries };
   }
 
   /** @param restores Whether to restore every snapshot, export and backup before everything is deleted. */
@@ -138,7 +142,7 @@ export class Operator {
       if (action === undefined) break;
       finding = await run(action, script);
     }
-    const succeeded = [...session.succeeded];
+    const tries = [...session.tries];
     let last = finding === undefined ? undefined : await session.startOver();
     for (const command of last === undefined
       ? closingCommands(() => session.state, restores && finding === undefined, session.promised)
@@ -147,7 +151,7 @@ export class Operator {
       if (last !== undefined) break;
     }
     if (last !== undefined) await this.discardCluster();
-    return { script, closing: finding === undefined ? closing : [], finding: finding ?? last, succeeded };
+    return { script, closing: finding === undefined ? closing : [], finding: finding ?? last, tries };
   }
 
   private async report(round: Round, seed: number): Promise<string> {

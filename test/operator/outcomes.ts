@@ -1,7 +1,7 @@
 /** What the model allows after some commands have run at the same time. */
 import { isDeepStrictEqual } from 'node:util';
 import { followNames } from './steps/backups.js';
-import type { Step } from './steps/step.js';
+import { reasonsToRefuse, type Step } from './steps/step.js';
 import { type Archive, Impossible, type State, type World } from './world.js';
 
 export interface Attempt {
@@ -43,7 +43,11 @@ export function wasDue(state: State, step: Step, others: readonly Step[], seen: 
   // The prediction leaves open what the devices of a copy lead to.
   return [state, after instanceof Impossible ? after : { ...after, world: seen }].every(
     (before) =>
-      !(before instanceof Impossible || predict(before, [step], seen) instanceof Impossible || step.mayFail?.(before.world) === true),
+      !(
+        before instanceof Impossible ||
+        predict(before, [step], seen) instanceof Impossible ||
+        reasonsToRefuse(step, before.world).length > 0
+      ),
   );
 }
 

@@ -10,7 +10,10 @@ const { paths } = JSON.parse(readFileSync(join(ROOT, 'docs/reference/openapi.jso
 const writing = Object.entries(paths).flatMap(([path, methods]) =>
   ['POST', 'PUT', 'PATCH', 'DELETE'].filter((method) => method.toLowerCase() in methods).map((method) => `${method} ${path}`),
 );
-const ofSteps = Object.values({ ...STEP_KINDS, ...STACK_STEPS }).flatMap(({ route }) => route ?? []);
+const ofSteps = [
+  ...Object.values({ ...STEP_KINDS, ...STACK_STEPS }).flatMap(({ route }) => route ?? []),
+  ...Object.values(STEP_KINDS).flatMap(({ laterRoutes = [] }) => laterRoutes),
+];
 const listed = Object.values(ROUTES_WITHOUT_STEP).flat();
 
 test('each route that writes is a step in test/operator/steps, or has a reason in test/operator/routes.ts', () => {

@@ -12,7 +12,6 @@ export function matches(route: string, request: string): boolean {
 const INSTANCE = '/1.0/instances/{name}';
 const POOL = '/1.0/storage-pools/{poolName}';
 const VOLUME = `${POOL}/volumes/{type}/{volumeName}`;
-const BUCKET = `${POOL}/buckets/{bucketName}`;
 const REPOSITORY = '/1.0/x-backup-repositories/{name}';
 
 export const ROUTES_WITHOUT_STEP: Readonly<Record<string, readonly string[]>> = {
@@ -21,60 +20,31 @@ export const ROUTES_WITHOUT_STEP: Readonly<Record<string, readonly string[]>> = 
     '* /1.0/x-auth/*',
     'PUT /1.0/cluster/certificate',
   ],
-  'The operator sets these up once, and every step depends on them': [
+  'They change the server, an image, a project, a pool or a repository itself, and nothing in it': [
     '* /1.0',
     '* /1.0/images*',
-    '* /1.0/projects*',
+    'POST /1.0/projects*',
     'POST /1.0/storage-pools',
     `* ${POOL}`,
-  ],
-  'They change the description or the keys of one object, and no reference to it': [
-    ...[
-      `${INSTANCE}/snapshots/{name}`,
-      `${VOLUME}/snapshots/{name}`,
-      BUCKET,
-      REPOSITORY,
-      '/1.0/networks/{name}',
-      '/1.0/cluster/members/{name}',
-    ].flatMap((path) => [`PUT ${path}`, `PATCH ${path}`]),
-    `* ${BUCKET}/keys*`,
+    ...['/1.0/projects/{name}', REPOSITORY, '/1.0/cluster/members/{name}'].flatMap((path) => [`PUT ${path}`, `PATCH ${path}`]),
     '* /1.0/warnings/{id}',
   ],
-  'They do the same as the route of a step': [
-    'PUT /1.0/instances',
-    'PATCH /1.0/profiles/{name}',
-    `POST ${POOL}/volumes`,
-    `PATCH ${VOLUME}`,
-    'POST /1.0/cluster/members',
-    'POST /1.0/x-protection',
-  ],
-  'They work inside one instance or volume, where the operator writes its markers itself': [
-    ...['bitmaps', 'console', 'debug/repair', 'exec', 'files', 'logs/*', 'metadata*', 'nvram*', 'port-forward'].map(
-      (path) => `* ${INSTANCE}/${path}`,
-    ),
-    `* ${VOLUME}/bitmaps*`,
-    `* ${VOLUME}/files`,
-  ],
-  'The client keeps no export on the server': [INSTANCE, VOLUME, BUCKET].map((path) => `* ${path}/backups/{name}`),
-  'They need real traffic or OVN, and hold no data': [
-    ...['acls', 'address-sets', 'integrations', 'zones'].map((kind) => `* /1.0/network-${kind}*`),
-    ...['forwards', 'load-balancers', 'peers'].map((kind) => `* /1.0/networks/{name}/${kind}*`),
-  ],
-  'They change nothing': [
+  'The rounds of tenants delete projects with their content': ['DELETE /1.0/projects/{name}'],
+  'It makes the token of the step "join"': ['POST /1.0/cluster/members'],
+  'They open a connection or delete a log': [`* ${INSTANCE}/console`, `POST ${INSTANCE}/port-forward`, `DELETE ${INSTANCE}/logs/{file}`],
+  'They need a running QEMU': [`POST ${INSTANCE}/bitmaps`, `* ${VOLUME}/bitmaps*`],
+  'They need OVN': ['* /1.0/network-integrations*', '* /1.0/networks/{name}/peers*'],
+  'A cluster refuses them': ['POST /1.0/networks/{name}', 'POST /1.0/x-host/reboot'],
+  'They change no instance, volume or network': [
     'POST /1.0/x-verify',
     'POST /1.0/x-plans/*',
     'POST /1.0/*/x-plan',
-    ...['verify', 'drills', 'unlock'].map((verb) => `POST ${REPOSITORY}/${verb}`),
+    'DELETE /1.0/x-reboot',
+    ...['verify', 'unlock'].map((verb) => `POST ${REPOSITORY}/${verb}`),
   ],
-  'The model keeps only the latest backup of each name': [
-    `DELETE ${REPOSITORY}/backups/{id}`,
-    `PATCH ${REPOSITORY}/backups/{id}`,
-    `POST ${REPOSITORY}/prune`,
-  ],
-  'The model has three members with fixed names and no groups': ['POST /1.0/cluster/members/{name}', '* /1.0/cluster/groups*'],
+  'Groups only decide where later instances and replicas go': ['* /1.0/cluster/groups*'],
   'The other members overrule a wrong clock, so there is none to accept': ['POST /1.0/x-clock/accept'],
   'Notification targets refer to no object': ['* /1.0/x-notification-targets*'],
-  'It is an evacuation, a reboot and a restore, which the operator does itself': ['* /1.0/x-reboot', 'POST /1.0/x-host/reboot'],
   'They need hosts that stay off; replication-power.test.ts has those': [
     'POST /1.0/cluster/x-shutdown',
     'POST /1.0/cluster/members/{name}/x-mark-off',

@@ -8,7 +8,8 @@ export interface Command extends Step {
   /** The member that the client talks to. */
   readonly via: string;
   /** A request that the client must have sent if the command succeeded. */
-  readonly route?: string;
+  readonly route?: string | undefined;
+  readonly laterRoutes?: readonly string[] | undefined;
 }
 
 export type Disturbance = Signal | Stall;

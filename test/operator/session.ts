@@ -5,7 +5,7 @@ import { messageOf } from '@incus/base/fault.js';
 import { HANG, type Reply } from './clients.js';
 import type { OperatedCluster } from './cluster.js';
 import { differences } from './compare.js';
-import { disturb, untilIdle } from './disturb.js';
+import { bootAfterShutdown, disturb, untilIdle } from './disturb.js';
 import { MeshCheck } from './mesh/mesh-check.js';
 import { OutageRun } from './outage.js';
 import { type Attempt, certainArchive, ordersOf, predict, wasDue } from './outcomes.js';
@@ -13,6 +13,8 @@ import { matches } from './routes.js';
 import { type Action, type Command, type Finding, nameOf, type Outage } from './script.js';
 import { emptyArchive, emptyWorld, Impossible, isEmpty, MEMBERS, type State } from './world.js';
 import { duringClockJump } from './clock-jumps.js';
+import { FollowUp } from './follow-up.js';
+import type { Try } from './tally.js';
 
 /** A member may finish its clean-up after the reply, and recovers in the background after a restart. */
 const CLEAN_UP_MS = 5_000;
@@ -23,10 +25,11 @@ const BUG = /internal (server )?error|unexpected error|SQLITE_|TypeError|invaria
 const SYSTEM_ERROR = /\bE(?!RROR|VACUAT)[A-Z]{4,}\b/;
 const UNKNOWN_OUTCOME = /may have succeeded|is not known|saved but not in effect/;
 /** The other command changed the object after the client had read it, broke off its export or backup, or changed what a replica was being updated from. */
-const LOST_RACE = /ETag doesn't match|interrupted by a request to|moved during its backup|The copy on "\w+" was not updated/;
+const LOST_RACE =
+  /ETag doesn't match|interrupted by a request to|moved during its backup|The copy on "\w+" was not updated|has no complete copy/;
 /** These change the devices of instances without their locks. The commit then refuses a change that was planned with the old name. */
-const RENAMES = /^(rename a (volume|network)|move a volume to a pool)$/;
-const MISSING_REFERENCE = /has no volume|Failed to load network|volumes of the instance were changed during/;
+const RENAMES = /^(rename a volume|move a volume to a pool)$/;
+const MISSING_REFERENCE = /has no volume|volumes of the instance were changed during/;
 /** Only the start after the change has failed. */
 const DONE_BUT_STOPPED = /is restored, but the instance did not start.*Storage pool volume not found/;
 const WRONG_MESH = 'a mesh network is wrong';
@@ -38,8 +41,7 @@ interface Ran extends Attempt {
 
 export class Session {
   state: State = { world: emptyWorld(), archive: emptyArchive() };
-  /** The kind of each command that has succeeded. */
-  readonly succeeded: string[] = [];
+  readonly tries: Try[] = [];
   /** What the status said before an outage. Undefined without one. */
   promised: readonly Protection[] | undefined;
 
@@ -76,15 +78,21 @@ export class Session {
       return finding('the cluster does not recover', [messageOf(error)]);
     }
     if (ran.some(({ reply }) => reply.stderr === HANG)) return finding('it hangs');
-    for (const { step, result } of ran) if (result === 'succeeded') this.succeeded.push(step.kind);
+    const ofFollowUp = action.disturbance === undefined ? await this.followUp(ran).catch(messageOf) : undefined;
+    if (ofFollowUp !== undefined) return finding('its follow-up went wrong', [ofFollowUp]);
     const wrong = await this.awaitOutcome(ran, action);
     if (wrong instanceof Impossible) return finding('it succeeded, but must be refused', [wrong.message]);
     if (wrong.length > 0) return finding(titleOfWrongResult(ran), wrong);
+    for (const { step, result } of ran) {
+      const isHopeless = (): boolean => action.disturbance !== undefined || predict(before, [step], this.state.world) instanceof Impossible;
+      this.tries.push({ kind: step.kind, ending: result === 'succeeded' ? result : isHopeless() ? 'hopeless' : 'refused' });
+    }
     const problem = ran.map((one) => this.problemOf(one, ran, before, action)).find((one) => one !== undefined);
     if (problem !== undefined) return finding(problem);
     const ofMeshes = await this.meshes.problems(
       this.state.world,
       action.commands.map(({ kind }) => kind),
+      action.disturbance !== undefined || action.clockJump !== undefined,
     );
     return ofMeshes.length === 0 ? undefined : finding(WRONG_MESH, ofMeshes);
   }
@@ -108,12 +116,12 @@ export class Session {
     const run = new OutageRun(this.cluster, this.state.world, outage);
     const finding = (await run.run()) ?? (await this.adoptAll()) ?? (await this.meshesAfter(outage));
     this.promised = run.promised;
-    if (finding === undefined) this.succeeded.push(...run.due.map(() => 'heal'));
+    if (finding === undefined) this.tries.push(...run.due.map((): Try => ({ kind: 'heal', ending: 'succeeded' })));
     return finding;
   }
 
   private async meshesAfter({ kind }: Outage): Promise<Finding | undefined> {
-    const details = await this.meshes.problems(this.state.world, []);
+    const details = await this.meshes.problems(this.state.world, [], true);
     return details.length === 0 ? undefined : { title: `${kind}: ${WRONG_MESH}`, details };
   }
 
@@ -135,9 +143,25 @@ export class Session {
 
   private async attempt(step: Command): Promise<Ran> {
     const input = typeof step.input === 'function' ? await step.input(this.cluster) : step.input;
-    const reply = await this.cluster.run(step.via, step.command, input);
+    const running = this.cluster.run(step.via, step.command, input);
+    if (step.reboots !== undefined) {
+      await bootAfterShutdown(this.cluster, step.reboots, running);
+      await running;
+      await untilIdle(this.cluster, MEMBERS);
+    }
+    const reply = await running;
     const isDone = reply.status === 0 || DONE_BUT_STOPPED.test(reply.stderr);
     return { step, reply, result: isDone ? 'succeeded' : UNKNOWN_OUTCOME.test(reply.stderr) ? 'unknown' : 'failed' };
+  }
+
+  /** @throws Error that says what is wrong */
+  private async followUp([first, second]: readonly Ran[]): Promise<void> {
+    if (first?.result !== 'succeeded' || second !== undefined) return;
+    const { step, reply } = first;
+    const then = new FollowUp(this.cluster, step.via);
+    await step.followUp?.(then, reply.stdout);
+    const unsent = step.laterRoutes?.find((route) => !then.requests.some((sent) => matches(route, sent)));
+    if (unsent !== undefined) throw new Error(`The client did not send ${unsent}`);
   }
 
   /** Judges the reply of a command that left the right world. */

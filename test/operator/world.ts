@@ -9,6 +9,8 @@ export const POOLS = [...LOCAL_POOLS, SHARED_POOL] as const;
 /** The name, the directory and the password of the backup repository. */
 export const REPOSITORY = 'vault';
 export const PROXMOX_FILE = 'vm.vma';
+/** The name and the content of a file to upload. */
+export const UPLOAD = 'upload';
 
 /** In a prediction: any value will do. */
 export const ANY = '(any)';
@@ -40,10 +42,18 @@ export interface Hints {
   /** It was stopped by an evacuation, or still runs. */
   wasRunning?: boolean;
   replicas?: string | undefined;
+  /** The members whose replica is complete. */
+  completeReplicas?: string[];
+  /** Of a bucket. */
+  accessKey?: string | undefined;
   /** `incus apply --prune` may delete it. */
   isApplied?: boolean;
+  /** Of a volume: the pool and the name with which the set of its project has created it, or its original. */
+  appliedAs?: Pick<Place, 'pool' | 'name'> | undefined;
   /** Only in the archive: a different member has a backup of the same name. */
   isAmbiguous?: boolean;
+  /** Only in the archive: what was backed up has lost its name or its place since. */
+  isOrphan?: boolean;
   /** Only in the archive: the present name of each saved profile, or null if it is deleted. */
   followedProfiles?: Record<string, string | null>;
 }
@@ -76,6 +86,7 @@ export interface Volume extends Place {
 export interface Bucket extends Place {
   type: 'bucket';
   marker: string;
+  hints: Hints;
 }
 
 export interface World {
@@ -86,7 +97,10 @@ export interface World {
   buckets: Record<string, Bucket>;
   /** The network of each profile's NIC, or an empty text. */
   profiles: Record<string, string>;
-  networks: Record<string, true>;
+  /** The type of each network. */
+  networks: Record<string, string>;
+  /** The description of each ACL, address set, zone, record, forward and load balancer, by its path below `/1.0/`. */
+  networkObjects: Record<string, string>;
   repositories: Record<string, true>;
   /** Directories in the pools that belong to nothing above. */
   strays: Record<string, true>;
@@ -115,7 +129,14 @@ export interface State {
 
 export const emptyWorld = (): World => ({
   members: Object.fromEntries(MEMBERS.map((member) => [member, 'Online'])),
-  ...{ instances: {}, volumes: {}, buckets: {}, profiles: {}, networks: {}, repositories: {}, strays: {} },
+  instances: {},
+  volumes: {},
+  buckets: {},
+  profiles: {},
+  networks: {},
+  networkObjects: {},
+  repositories: {},
+  strays: {},
 });
 
 export const emptyArchive = (): Archive => ({

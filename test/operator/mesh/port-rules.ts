@@ -2,7 +2,7 @@
 import type { MeshView, Nic, Port } from './mesh-view.js';
 
 /** These kinds of steps change no address at all. */
-const KEEPS_ADDRESSES = /^(at the end, )?(rename( a network| a profile)?|move to a \w+|evacuate|restore a member|fail over|stop|restart)$/;
+const KEEPS_ADDRESSES = /^(at the end, )?(rename( a profile)?|move to a \w+|evacuate|restore a member|fail over|stop|restart)$/;
 
 const addressesOf = ({ ipv4, ipv6 }: Port): string[] => [ipv4, ipv6].filter((address) => address !== null);
 const ofNics = (ports: readonly Port[]): Port[] => ports.filter(({ device }) => device !== '');

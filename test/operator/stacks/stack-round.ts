@@ -10,6 +10,8 @@ import { disturb, untilIdle } from '../disturb.js';
 import type { Finding } from '../script.js';
 import { BLANK, MEMBERS, POOLS, type World } from '../world.js';
 import { SERVICES, STACK_STEPS, type StackState, type StackStep } from './stack-steps.js';
+import type { Try } from '../tally.js';
+import { FollowUp } from '../follow-up.js';
 
 /** Workflows are there for crashes, so this round has more of them than the others. */
 const KILL_FACTOR = 20;
@@ -23,11 +25,11 @@ const dataOf = ({ volumes }: World): string[] =>
 
 export class StackRound {
   readonly script: string[] = [];
-  /** The kind of each command that has done what it should. */
-  readonly succeeded: string[] = [];
+  readonly tries: Try[] = [];
   private state: StackState = {
     status: 'Down',
     release: '',
+    file: '',
     data: SERVICES.map(() => BLANK),
     member: '',
     schedule: '',
@@ -61,7 +63,9 @@ export class StackRound {
   /** @returns What is wrong. */
   private async take(kind: string, step: StackStep): Promise<string[]> {
     const via = this.random.pick(MEMBERS);
-    const victim = this.random.chance(this.kills * KILL_FACTOR) ? this.random.pick([via, ...MEMBERS]) : undefined;
+    await this.runAll(via, step.before);
+    const victim =
+      step.before === undefined && this.random.chance(this.kills * KILL_FACTOR) ? this.random.pick([via, ...MEMBERS]) : undefined;
     const afterMs = Math.round(KILL_DELAY_MS_MAX * this.random.next() ** 2);
     this.script.push(`${via}: incus ${step.command} # ${kind}${victim === undefined ? '' : `; kill ${victim} after ${afterMs} ms`}`);
     const running = this.cluster.run(via, step.command, step.input);
@@ -69,13 +73,21 @@ export class StackRound {
     const { status, stderr } = await running;
     await until(async () => (await this.cluster.count(OBSERVER, 'workflows').catch(() => 1)) === 0, RECOVERY_MS, 'the recovery', 200);
     if (victim !== undefined) await untilIdle(this.cluster, MEMBERS);
-    const isAsPlanned = (status !== 0) === (step.fails === true);
+    const isAsPlanned = step.fails === undefined ? status === 0 : status !== 0 && step.fails.test(stderr);
     if (!isAsPlanned && (victim === undefined || status === 0)) return [stderr || 'It succeeded, but must fail'];
-    if (isAsPlanned) this.succeeded.push(kind);
+    this.tries.push({ kind, ending: isAsPlanned ? 'succeeded' : 'refused' });
+    await this.runAll(via, step.after);
     const again = !isAsPlanned && step.isRepeated ? await this.cluster.run(via, step.command, step.input) : undefined;
     const after = { ...this.state, ...step.changes };
     const wrong = await this.adopt(isAsPlanned || step.isRepeated ? [after] : [after, this.state]);
     return wrong.length === 0 ? [] : [stderr, again?.stderr ?? '', ...wrong];
+  }
+
+  private async runAll(via: string, commands: readonly string[] = []): Promise<void> {
+    for (const command of commands) {
+      this.script.push(`${via}: incus ${command}`);
+      await new FollowUp(this.cluster, via).run(command);
+    }
   }
 
   /** Continues from the state that the cluster shows, if it is one of these. A member that was killed may still clean up. */
@@ -109,13 +121,14 @@ export class StackRound {
       release: distinct(services.map(({ config }) => config['user.note'] ?? '')),
       member: distinct(services.map(({ location }) => location)),
       schedule: services.find(({ name }) => name === SERVICES[0])?.config['snapshots.schedule'] ?? '',
+      file: (await this.cluster.run(OBSERVER, 'stack cat shop')).stdout,
       hasCheckpoint: checkpoint !== null,
       data: dataOf(world),
     };
   }
 }
 
-function visiblePart({ status, release, member, schedule, checkpoint, data }: StackState) {
+function visiblePart({ status, release, file, member, schedule, checkpoint, data }: StackState) {
   const ofServices = status === 'Down' ? { services: 0, release: '', schedule: '' } : { services: SERVICES.length, release, schedule };
-  return { status, ...ofServices, member, hasCheckpoint: checkpoint !== undefined, data };
+  return { status, ...ofServices, file, member, hasCheckpoint: checkpoint !== undefined, data };
 }

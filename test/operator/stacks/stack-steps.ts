@@ -1,9 +1,13 @@
 /** The commands of a round on one stack, and what each must leave. Two services have a volume each. */
+import { query } from '../steps/step.js';
+import { POOLS } from '../world.js';
 
 export const SERVICES = ['db', 'web'] as const;
 
 interface Version {
   readonly release: string;
+  /** The stored Compose file. Empty without one. */
+  readonly file: string;
   /** The marker of each volume. */
   readonly data: readonly string[];
 }
@@ -21,8 +25,11 @@ export interface StackState extends Version {
 export interface StackStep {
   readonly command: string;
   readonly input?: string;
-  /** It must fail, and leave the stack as it was. */
-  readonly fails?: true;
+  /** It must fail with such an error, and leave the stack as it was. */
+  readonly fails?: RegExp;
+  /** Commands that must succeed around it. No member is killed in such a step. */
+  readonly before?: readonly string[];
+  readonly after?: readonly string[];
   /** It changes the services one by one, so the manual says to run it again after a failure. */
   readonly isRepeated?: true;
   readonly changes: Partial<StackState>;
@@ -45,8 +52,8 @@ interface StackStepKind {
 
 const ACTION = 'POST /1.0/x-stacks/{name}';
 
-export function applying({ pool, release }: Omit<StackChoice, 'member'>, ofLastService = {}): Pick<StackStep, 'command' | 'input'> {
-  const documents = SERVICES.flatMap((name) => [
+function documentsOf({ pool, release }: Omit<StackChoice, 'member'>, ofLastService = {}) {
+  return SERVICES.flatMap((name) => [
     { kind: 'volume', name, pool },
     {
       kind: 'instance',
@@ -66,21 +73,86 @@ export function applying({ pool, release }: Omit<StackChoice, 'member'>, ofLastS
       devices: { root: { type: 'disk', path: '/', pool }, data: { type: 'disk', path: '/data', pool, source: name } },
     },
   ]);
+}
+
+export function applying(choice: Omit<StackChoice, 'member'>, ofLastService = {}): Pick<StackStep, 'command' | 'input'> {
+  const documents = documentsOf(choice, ofLastService);
   return { command: 'apply -f - --set compose.shop', input: documents.map((one) => `--- ${JSON.stringify(one)}`).join('\n') };
 }
+
+/** The server does not read the file. */
+function applyingWithFile(choice: StackChoice, text: string): string {
+  const ofService = { state: 'running', source: { type: 'image', alias: 'tiny' } };
+  const objects = documentsOf(choice).map((one) => (one.kind === 'instance' ? { ...one, ...ofService } : one));
+  return query('POST', '/1.0/x-apply', {
+    set: 'compose.shop',
+    merge: true,
+    objects,
+    source: { compose: [{ name: 'compose.yaml', text }] },
+  });
+}
+
+const updated = (
+  { member: _member, checkpoint: _former, ...checkpoint }: StackState,
+  release: string,
+  file: string,
+): Partial<StackState> => ({
+  release,
+  file,
+  status: 'Running',
+  checkpoint,
+});
 
 const isUp = ({ status }: StackState): boolean => status !== 'Down';
 
 export const STACK_STEPS: Record<string, StackStepKind> = {
   'update a stack': {
-    choose: ({ release, data, status, schedule }, choice) =>
-      status !== 'Down' && {
-        ...applying(choice),
-        changes: { release: choice.release, status: 'Running', checkpoint: { release, data, status, schedule } },
+    choose: (state, choice) => isUp(state) && { ...applying(choice), changes: updated(state, choice.release, '') },
+  },
+  'update a stack and store its file': {
+    choose(state, choice) {
+      const file = `# ${choice.release}`;
+      return isUp(state) && { command: applyingWithFile(choice, file), changes: updated(state, choice.release, file) };
+    },
+  },
+  'apply a stack whose volume has moved': {
+    choose(state, choice) {
+      const home = `${choice.pool}/db`;
+      const away = `${POOLS.find((pool) => pool !== choice.pool)}/db`;
+      return (
+        isUp(state) && {
+          ...applying(choice),
+          before: ['stack stop shop', `storage volume move ${home} ${away} --target ${state.member}`],
+          fails: /It would be empty/,
+          after: [`storage volume move ${away} ${home} --target ${state.member}`],
+          changes: { status: 'Stopped' },
+        }
+      );
+    },
+  },
+  'start a stack with a renamed service': {
+    choose: (state) =>
+      isUp(state) && {
+        before: ['stack stop shop', 'rename web site'],
+        command: 'stack start shop',
+        // The first fails for a stopped instance.
+        after: ['stop db site --force', 'rename site web'],
+        changes: { status: 'Stopped' },
+      },
+  },
+  'start a stack beside the copy of a service': {
+    choose: (state) =>
+      isUp(state) && {
+        before: [`copy web spare --instance-only --stateless --target ${state.member}`],
+        command: 'stack start shop',
+        // It fails for a running instance.
+        after: ['delete spare'],
+        changes: { status: 'Running' },
       },
   },
   'fail the update of a stack': {
-    choose: (state, choice) => isUp(state) && { ...applying(choice, { 'security.protection.start': 'true' }), fails: true, changes: {} },
+    choose: (state, choice) =>
+      isUp(state) && { ...applying(choice, { 'security.protection.start': 'true' }), fails: /protect/i, changes: {} },
   },
   'roll back a stack': {
     route: ACTION,
@@ -114,6 +186,6 @@ export const STACK_STEPS: Record<string, StackStepKind> = {
   },
   'bring a stack up': {
     choose: (state, choice) =>
-      !isUp(state) && { ...applying(choice), isRepeated: true, changes: { release: choice.release, status: 'Running' } },
+      !isUp(state) && { ...applying(choice), isRepeated: true, changes: { release: choice.release, file: '', status: 'Running' } },
   },
 };

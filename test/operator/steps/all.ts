@@ -11,13 +11,33 @@ import { MOVE_STEPS } from './moves.js';
 import { REPLICATION_STEPS } from './replication.js';
 import { SETTING_STEPS } from './settings.js';
 import { SNAPSHOT_STEPS } from './snapshots.js';
-import type { StepKind } from './step.js';
+import type { Reasons, StepKind } from './step.js';
 import { emptyArchive, Impossible, type World } from '../world.js';
 import { VOLUME_STEPS } from './volumes.js';
+import { BACKUP_UPKEEP_STEPS } from './backup-upkeep.js';
+import { CONTENT_STEPS } from './contents.js';
+import { EDIT_STEPS } from './edits.js';
+import { NETWORK_OBJECT_STEPS } from './network-objects.js';
 
 const CHANGES: Record<string, StepKind> = {
-  ...{ ...INSTANCE_STEPS, ...MOVE_STEPS, ...COPY_STEPS, ...SNAPSHOT_STEPS, ...EXPORT_STEPS, ...VOLUME_STEPS, ...DEVICE_STEPS },
-  ...{ ...SETTING_STEPS, ...BUCKET_STEPS, ...BACKUP_STEPS, ...REPLICATION_STEPS, ...APPLY_STEPS, ...MEMBER_STEPS, ...GUEST_STEPS },
+  ...INSTANCE_STEPS,
+  ...MOVE_STEPS,
+  ...COPY_STEPS,
+  ...SNAPSHOT_STEPS,
+  ...EXPORT_STEPS,
+  ...VOLUME_STEPS,
+  ...DEVICE_STEPS,
+  ...SETTING_STEPS,
+  ...BUCKET_STEPS,
+  ...BACKUP_STEPS,
+  ...REPLICATION_STEPS,
+  ...APPLY_STEPS,
+  ...MEMBER_STEPS,
+  ...GUEST_STEPS,
+  ...BACKUP_UPKEEP_STEPS,
+  ...CONTENT_STEPS,
+  ...EDIT_STEPS,
+  ...NETWORK_OBJECT_STEPS,
 };
 
 const WITH_DRY_RUN = ['delete', 'move to a member', 'move to a pool', 'move to a project', 'restore', 'rebuild'];
@@ -29,16 +49,16 @@ export const STEP_KINDS: Record<string, StepKind> = {
     choose(choice) {
       const [, kind] = choice.of(Object.entries(CHANGES).filter(([name]) => WITH_DRY_RUN.includes(name)));
       const real = kind.choose(choice);
-      const isRefused = (world: World): boolean => {
+      const mayFail = (world: World): Reasons => {
         try {
           real.effect(structuredClone(world), emptyArchive(), world);
-          return real.mayFail?.(world) === true;
+          return real.mayFail?.(world) ?? {};
         } catch (error) {
-          if (error instanceof Impossible) return true;
+          if (error instanceof Impossible) return { [error.message]: true };
           throw error;
         }
       };
-      return { command: `${real.command} --dry-run`, effect: () => undefined, mayFail: isRefused };
+      return { command: `${real.command} --dry-run`, effect: () => undefined, mayFail };
     },
   },
 };

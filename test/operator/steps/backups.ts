@@ -1,16 +1,14 @@
 /** Backups in a repository. They hold the dependent volumes of an instance, but no snapshots. */
-import { dependentsOf, isInService, putInstance, putVolume } from '../relations.js';
+import { dependentsOf, putInstance, putVolume } from '../relations.js';
 import {
   add,
   type Archive,
   get,
   instanceKey,
-  isEmpty,
   type Place,
   REPOSITORY,
   requireThat,
   type SavedInstance,
-  SHARED_POOL,
   type State,
   volumeKey,
   take,
@@ -18,12 +16,12 @@ import {
   type World,
 } from '../world.js';
 import { copyDependents, copyOf, namingFlags } from './copies.js';
-import { lacksProfile, restored } from './exports.js';
+import { reasonsAgainstRestore, restored } from './exports.js';
 import { type Choice, inProject, onMember, type Step, type StepKind } from './step.js';
 
-const nameOfVolume = ({ project, pool, name }: Place): string => `${project}/${pool}/${name}`;
+export const nameOfVolume = ({ project, pool, name }: Place): string => `${project}/${pool}/${name}`;
 const restoringTo = ({ pool, member, project }: Place): string => `--storage ${pool} --target ${member} --target-project ${project}`;
-const requireRepository = ({ repositories }: World): true => get(repositories, REPOSITORY);
+export const requireRepository = ({ repositories }: World): true => get(repositories, REPOSITORY);
 
 function backUpVolume({ world, archive }: State, volume: Volume): void {
   const former = archive.volumeBackups[nameOfVolume(volume)];
@@ -32,11 +30,19 @@ function backUpVolume({ world, archive }: State, volume: Volume): void {
   archive.volumeBackups[nameOfVolume(volume)] = { ...volume, snapshots: {}, hints: { isAmbiguous } };
 }
 
+function markOrphans({ world, archive }: State): void {
+  const isGone = (volume: Volume): boolean => !(volumeKey(volume) in world.volumes);
+  for (const [key, { instance, volumes }] of Object.entries(archive.instanceBackups))
+    if (!(key in world.instances) || Object.values(volumes).some(isGone)) instance.hints.isOrphan = true;
+  for (const volume of Object.values(archive.volumeBackups)) if (isGone(volume)) volume.hints.isOrphan = true;
+}
+
 /**
  * A name leads to the backups of the object that has it now, also to those under its former names. The model knows backups only by name,
  * so it gives up those of a name that a renamed, moved or restored object has taken.
  */
 export function followNames(before: World, { world, archive }: State, { command }: Step): void {
+  markOrphans({ world, archive });
   const isRestore = command.startsWith('backup restore');
   const changed = <T>(a: Record<string, T>, b: Record<string, T>): [string, T][] => Object.entries(a).filter(([key]) => !(key in b));
   if (isRestore || changed(before.instances, world.instances).length > 0)
@@ -51,7 +57,7 @@ export function followNames(before: World, { world, archive }: State, { command 
 export const restorableVolumes = ({ volumeBackups }: Archive): Volume[] =>
   Object.values(volumeBackups).filter(({ hints }) => hints.isAmbiguous !== true);
 
-const withRepository =
+export const withRepository =
   (choose: StepKind['choose']) =>
   (choice: Choice): Step => {
     requireRepository(choice.world);
@@ -80,7 +86,7 @@ export const restoreInstanceBackup = ({ instance: saved, volumes }: SavedInstanc
     putInstance(world, copy);
     copyDependents(world, copy, latest.volumes, saved);
   },
-  mayFail: (world) => lacksProfile(world, saved) || !isInService(world, place.member) || (place.pool === SHARED_POOL && !isEmpty(volumes)),
+  mayFail: (world) => reasonsAgainstRestore(world, { instance: saved, volumes }, place),
 });
 
 export const restoreVolumeBackup = (saved: Place, place: Place): Step => ({

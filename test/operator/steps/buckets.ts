@@ -18,9 +18,12 @@ export const deleteBucket = (place: Place): Step => ({
 
 export const importBucket = (file: string, place: Place): Step => ({
   command: `storage bucket import ${place.pool} ${file} ${place.name} ${onMember(place)}`,
-  effect: (world, archive) => put(world, { ...get(archive.bucketExports, file), ...place }),
-  // A different bucket of that member may have the access keys of the export.
-  mayFail: ({ buckets }) => Object.values(buckets).some(({ member }) => member === place.member),
+  effect(world, archive) {
+    const saved = get(archive.bucketExports, file);
+    const neighbours = Object.values(world.buckets).filter(({ member }) => member === place.member);
+    requireThat(!neighbours.some(({ hints }) => hints.accessKey === saved.hints.accessKey), 'an access key that is free on the member');
+    put(world, { ...saved, ...place });
+  },
 });
 
 const BUCKETS = '/1.0/storage-pools/{poolName}/buckets';
@@ -33,7 +36,7 @@ export const BUCKET_STEPS: Record<string, StepKind> = {
       const place = newPlace(choice);
       return {
         command: `storage bucket create ${place.pool} ${place.name} ${onMember(place)}`,
-        effect: (world) => put(world, { ...place, type: 'bucket', marker: BLANK }),
+        effect: (world) => put(world, { ...place, type: 'bucket', marker: BLANK, hints: {} }),
       };
     },
   },

@@ -1,5 +1,15 @@
 /** Copies of instances. */
-import { dependentsOf, isBroken, isDependent, isInService, putInstance, putVolume, stopped } from '../relations.js';
+import {
+  dependentsOf,
+  isBroken,
+  isDependent,
+  isInService,
+  localVolumesOf,
+  putInstance,
+  putVolume,
+  reaches,
+  stopped,
+} from '../relations.js';
 import { ANY, get, type Instance, instanceKey, isEmpty, requireThat, type Volume, volumeKey, type World } from '../world.js';
 import { isStopped } from './instances.js';
 import { inProject, type StepKind } from './step.js';
@@ -52,15 +62,14 @@ export const COPY_STEPS: Record<string, StepKind> = {
         mayFail(world) {
           const source = get(world.instances, key);
           const hasChanged = Object.keys(from.dependents).some((disk) => !(disk in source.dependents));
-          // A second disk would still name the dependent volume of the source.
           const isTwice = Object.entries(source.disks).some(([disk, one]) => !(disk in source.dependents) && isDependent(world, one));
-          return (
-            hasChanged ||
-            isTwice ||
-            hasBlockVolume(world, source) ||
-            isBroken(source) ||
-            (!isEmpty(source.disks) && source.member !== target)
-          );
+          return {
+            'the flags name a disk that is no longer dependent': hasChanged,
+            'a second disk would name the dependent volume of the source': isTwice,
+            'a block volume has one user': hasBlockVolume(world, source),
+            'a device leads nowhere': isBroken(source),
+            'the copy would not reach a local volume': source.member !== target && localVolumesOf(world, source).length > 0,
+          };
         },
       };
     },
@@ -78,7 +87,7 @@ export const COPY_STEPS: Record<string, StepKind> = {
           requireThat(isInService(world, from.member), 'a member in service');
           putInstance(world, copyOf(source, { ...get(source.snapshots, snapshot), name, member: from.member, snapshots: {} }));
         },
-        mayFail: (world) => hasBlockVolume(world, get(get(world.instances, key).snapshots, snapshot)),
+        mayFail: (world) => ({ 'a block volume has one user': hasBlockVolume(world, get(get(world.instances, key).snapshots, snapshot)) }),
       };
     },
   },
@@ -97,11 +106,17 @@ export const COPY_STEPS: Record<string, StepKind> = {
           requireThat(isEmpty({ ...source.dependents, ...target.dependents }), 'instances without dependent volumes');
           world.instances[key] = copyOf(source, { project: to.project, name: to.name, member: target.member, pool: target.pool });
         },
-        mayFail: (world) =>
-          isBroken(get(world.instances, from.key)) ||
-          !isEmpty(get(world.instances, from.key).disks) ||
-          (get(world.instances, from.key).hints.replicas?.split(',') ?? []).some((member) => !(member in world.members)) ||
-          !isInService(world, (world.instances[key] ?? to).member),
+        mayFail(world) {
+          const source = get(world.instances, from.key);
+          const target = world.instances[key] ?? to;
+          return {
+            'a device leads nowhere': isBroken(source),
+            'a block volume has one user': hasBlockVolume(world, source),
+            'the target would not reach a volume': Object.values(source.disks).some((one) => !reaches(target, world.volumes[one])),
+            'a member of its replicas is removed': (source.hints.replicas?.split(',') ?? []).some((member) => !(member in world.members)),
+            'an evacuated member takes no instance': !isInService(world, target.member),
+          };
+        },
       };
     },
   },

@@ -1,6 +1,18 @@
 /** Disks and NICs of instances. */
-import { isBroken, isDependent, reaches, usersOf } from '../relations.js';
-import { add, get, type Instance, isEmpty, requireThat, SHARED_POOL, take, type Volume, volumeKey, type World } from '../world.js';
+import { isDependent, reaches, usersOf } from '../relations.js';
+import {
+  add,
+  get,
+  type Instance,
+  instanceKey,
+  isEmpty,
+  requireThat,
+  SHARED_POOL,
+  take,
+  type Volume,
+  volumeKey,
+  type World,
+} from '../world.js';
 import { type Choice, inProject, type Step, type StepKind } from './step.js';
 
 const canBeDependent = ({ snapshots, pool }: Volume): boolean => isEmpty(snapshots) && pool !== SHARED_POOL;
@@ -42,11 +54,13 @@ function attach(choice: Choice, dependent: string): Step {
       add(instance.disks, disk, keyFor(instance));
       if (dependent) makeDependent(world, instance, disk);
     },
-    // A block volume has one user, unless it has `security.shared`.
-    mayFail: (world) =>
-      isBroken(get(world.instances, key)) ||
-      (dependent !== '' && !canBeDependent(get(world.volumes, keyFor(get(world.instances, key))))) ||
-      (type === 'block' && usersOf(world, keyFor(get(world.instances, key))).length > 0),
+    mayFail(world) {
+      const volume = keyFor(get(world.instances, key));
+      return {
+        'its snapshots may not be those of the instance': dependent !== '' && !isEmpty(get(world.volumes, volume).snapshots),
+        'a block volume has one user': type === 'block' && usersOf(world, volume).some((user) => instanceKey(user) !== key),
+      };
+    },
   };
 }
 
@@ -77,7 +91,6 @@ export const DEVICE_STEPS: Record<string, StepKind> = {
           get(world.networks, network);
           add(get(world.instances, key).nics, 'eth0', network);
         },
-        mayFail: ({ instances }) => isBroken(get(instances, key)),
       };
     },
   },

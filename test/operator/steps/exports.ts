@@ -2,7 +2,7 @@
 import { dependentsOf, isInService, profileNamesOf, putInstance, putVolume } from '../relations.js';
 import { get, type Instance, instanceKey, isEmpty, type Place, type SavedInstance, SHARED_POOL, type World } from '../world.js';
 import { copyDependents, copyOf, namingFlags } from './copies.js';
-import { type Choice, inProject, onMember, type Step, type StepKind } from './step.js';
+import { type Choice, inProject, onMember, type Reasons, type Step, type StepKind } from './step.js';
 
 export const newFile = (choice: Choice): string => `exports/${choice.name('', 1e6)}.tar.gz`;
 
@@ -12,6 +12,12 @@ export const lacksProfile = (world: World, instance: Instance): boolean =>
 
 /** The instance that an export or backup becomes. */
 export const restored = (saved: Instance, place: Place): Instance => copyOf(saved, { ...place, profiles: profileNamesOf(saved) });
+
+export const reasonsAgainstRestore = (world: World, { instance, volumes }: SavedInstance, place: Place): Reasons => ({
+  'a profile of the instance is gone': lacksProfile(world, instance),
+  'an evacuated member takes no instance': !isInService(world, place.member),
+  'an instance on a shared pool has no dependent volumes': place.pool === SHARED_POOL && !isEmpty(volumes),
+});
 
 export const importInstance = (file: string, saved: SavedInstance, place: Place): Step => ({
   command: `import ${file} ${place.name} --storage ${place.pool} ${namingFlags(saved.instance, place.name)} ${inProject(place)}`,
@@ -23,8 +29,7 @@ export const importInstance = (file: string, saved: SavedInstance, place: Place)
     putInstance(world, copy);
     copyDependents(world, copy, volumes, saved.instance);
   },
-  mayFail: (world) =>
-    lacksProfile(world, saved.instance) || !isInService(world, place.member) || (place.pool === SHARED_POOL && !isEmpty(saved.volumes)),
+  mayFail: (world) => reasonsAgainstRestore(world, saved, place),
 });
 
 export const importVolume = (file: string, place: Place): Step => ({

@@ -1,7 +1,7 @@
 /** The life of an instance. */
 import { dependentsOf, isBroken, isInService, putInstance, stopped } from '../relations.js';
 import { BLANK, get, type Instance, instanceKey, isEmpty, type Place, requireThat, take, volumeKey, type World } from '../world.js';
-import { type Choice, inProject, onMember, type Step, type StepKind } from './step.js';
+import { type Choice, inProject, onMember, query, type Step, type StepKind } from './step.js';
 
 export const isStopped = ({ status }: Instance): boolean => status === 'Stopped';
 const isRunning = (instance: Instance): boolean => !isStopped(instance);
@@ -29,10 +29,12 @@ export const power = (place: Place, verb: string, status: string): Step => ({
   command: `${verb} ${place.name} ${inProject(place)}`,
   effect(world) {
     const instance = get(world.instances, instanceKey(place));
-    requireThat(isStopped(instance) === (verb === 'start'), 'a different state');
+    const awaitsRestore = instance.hints.wasRunning === true && !isInService(world, instance.member);
+    requireThat(isStopped(instance) === (verb === 'start') || (status === 'Stopped' && awaitsRestore), 'a different state');
     requireThat(status === 'Stopped' || !isBroken(instance), 'the volumes and networks of its devices');
     requireThat(status === 'Stopped' || isInService(world, instance.member), 'a member in service');
     instance.status = status;
+    instance.hints.wasRunning = status === 'Running';
   },
 });
 
@@ -40,6 +42,22 @@ function start(choice: Choice): Step {
   const instance = choice.instance(isStopped);
   requireThat(!choice.host.isReal || instance.type === 'container', 'a container, because an emulated VM is slow');
   return power(instance, 'start', 'Running');
+}
+
+function powerAll(choice: Choice): Step {
+  const { project } = choice.instance();
+  const allOf = ({ instances }: World): Instance[] => Object.values(instances).filter((one) => one.project === project);
+  const canStart = (one: Instance): boolean =>
+    !isBroken(one) && isInService(choice.world, one.member) && (!choice.host.isReal || one.type === 'container');
+  const action = allOf(choice.world).every(canStart) ? choice.of(['start', 'stop']) : 'stop';
+  return {
+    command: query('PUT', `/1.0/instances?project=${project}`, { state: { action, force: true } }),
+    isAlone: true,
+    isRepeated: true,
+    effect(world) {
+      for (const instance of allOf(world)) instance.status = action === 'start' ? 'Running' : 'Stopped';
+    },
+  };
 }
 
 const STATE = 'PUT /1.0/instances/{name}/state';
@@ -71,8 +89,18 @@ export const INSTANCE_STEPS: Record<string, StepKind> = {
     choose: (choice) => deleteInstance(choice.instance(), choice.flag('--force')),
   },
   start: { weight: 5, route: STATE, choose: start },
-  stop: { weight: 6, route: STATE, choose: (choice) => power(choice.instance(isRunning), 'stop --force', 'Stopped') },
+  stop: {
+    weight: 6,
+    route: STATE,
+    choose: (choice) =>
+      power(
+        choice.instance(({ hints }) => hints.wasRunning === true),
+        'stop --force',
+        'Stopped',
+      ),
+  },
   restart: { weight: 1, route: STATE, choose: (choice) => power(choice.instance(isRunning), 'restart --force', 'Running') },
+  'start or stop all': { weight: 1, route: 'PUT /1.0/instances', choose: powerAll },
   configure: {
     weight: 3,
     route: 'PATCH /1.0/instances/{name}',
@@ -106,7 +134,10 @@ export const INSTANCE_STEPS: Record<string, StepKind> = {
       return {
         command: `rebuild ${type === 'container' ? 'tiny' : '--empty'} ${place.name} ${inProject(place)}`,
         effect: (world) => (stopped(world, key).marker = BLANK),
-        mayFail: ({ instances }) => !isEmpty(get(instances, key).snapshots) || get(instances, key).type !== type,
+        mayFail: ({ instances }) => ({
+          'it has snapshots': !isEmpty(get(instances, key).snapshots),
+          'the image is of a different type': type === 'container' && get(instances, key).type !== type,
+        }),
       };
     },
   },

@@ -1,7 +1,7 @@
 /** Evacuation and membership. The first member is never removed, so that it can observe. */
 import { isBroken, isInService, localVolumesOf, moveInstance } from '../relations.js';
 import { add, get, type Instance, instanceKey, MEMBERS, requireThat, SHARED_POOL, take, type World } from '../world.js';
-import type { Step, StepKind } from './step.js';
+import { type Choice, type Step, type StepKind, UNINTERRUPTED } from './step.js';
 
 const instancesOn = (world: World, member: string): Instance[] => Object.values(world.instances).filter((one) => one.member === member);
 
@@ -43,7 +43,7 @@ export function restoreMember(member: string, skip: string): Step {
       // That includes an instance that came back from a member whose own evacuation had to stop it.
       for (const instance of instancesOn(world, member)) if (instance.hints.wasRunning === true) instance.status = 'Running';
     },
-    mayFail: (world) => isInService(world, member),
+    mayFail: (world) => ({ 'it is not evacuated': isInService(world, member) }),
   };
 }
 
@@ -53,6 +53,41 @@ export const join = (member: string): Step => ({
   ...{ via: member, joins: true, isAlone: true, isUndisturbed: true },
   effect: (world) => add(world.members, member, 'Online'),
 });
+
+/** Every instance is back afterwards, in its former state. */
+function reboot(choice: Choice): Step {
+  const { world } = choice;
+  const member = choice.member();
+  requireThat(
+    MEMBERS.every((one) => isInService(world, one)),
+    'all members in service',
+  );
+  const isSettled = (one: Instance): boolean =>
+    !isBroken(one) && one.hints.origin === undefined && one.hints.wasRunning === (one.status === 'Running');
+  requireThat(awayFrom(world, member).length === 0 && instancesOn(world, member).every(isSettled), 'no remains of an evacuation');
+  return {
+    ...UNINTERRUPTED,
+    command: `cluster reboot ${member} --force`,
+    via: choice.of(MEMBERS.filter((one) => one !== member)),
+    reboots: member,
+    effect: ({ members }) => get(members, member),
+  };
+}
+
+/** The model has fixed names, so the member gets its own back. */
+function rename(choice: Choice): Step {
+  const { member, name, project } = choice.instance();
+  return {
+    ...UNINTERRUPTED,
+    command: `cluster rename ${member} renamed`,
+    effect: ({ members }) => get(members, member),
+    async followUp(then) {
+      await then
+        .expectFields(`/1.0/instances/${name}?project=${project}`, { location: 'renamed' })
+        .finally(() => then.run(`cluster rename renamed ${member}`));
+    },
+  };
+}
 
 const STATE = 'POST /1.0/cluster/members/{name}/state';
 
@@ -69,6 +104,8 @@ export const MEMBER_STEPS: Record<string, StepKind> = {
       return restoreMember(member, isHeldBack ? '--action skip' : '');
     },
   },
+  'reboot a member': { weight: 1, route: 'POST /1.0/x-reboot', choose: reboot },
+  'rename a member': { weight: 1, route: 'POST /1.0/cluster/members/{name}', choose: rename },
   'remove a member': {
     weight: 1,
     route: 'DELETE /1.0/cluster/members/{name}',

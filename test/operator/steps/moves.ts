@@ -1,21 +1,30 @@
 import { canCarryVolumes, dependentsOf, isBroken, isDependent, isInService, localVolumesOf, moveInstance } from '../relations.js';
 import { get, type Instance, isEmpty, POOLS, PROJECTS, requireThat, SHARED_POOL, type World } from '../world.js';
 import { isStopped } from './instances.js';
-import { type Choice, inProject, type Step, type StepKind } from './step.js';
+import { type Choice, inProject, type Reasons, type Step, type StepKind } from './step.js';
 
 type Field = 'member' | 'pool' | 'project';
 
-/** Whether its volumes may keep an instance from going there. */
-function isHeldBack(world: World, instance: Instance, field: Field, value: string, flags: string): boolean {
-  if (flags.includes('--instance-only') && !isEmpty(instance.dependents) && !isEmpty(instance.snapshots)) return true;
-  if (field === 'project') return Object.values(instance.disks).some((key) => !isDependent(world, key));
-  if (field === 'pool') return value === SHARED_POOL && !isEmpty(instance.dependents);
-  if (localVolumesOf(world, instance).length === 0) return false;
-  // A running VM gives a point-in-time view of a block volume only if it has the volume once.
-  const disks = Object.values(instance.disks);
-  if (!isStopped(instance) && new Set(disks).size < disks.length && instance.type === 'virtual-machine') return true;
-  const takesVolumes = flags.includes('--refresh') || !isEmpty(instance.dependents);
-  return !takesVolumes || flags.includes('--instance-only') || instance.pool === SHARED_POOL || !canCarryVolumes(world, instance, value);
+function reasonsOnMember(world: World, instance: Instance, field: Field, value: string): Reasons {
+  return {
+    'it runs': !isStopped(instance),
+    'an evacuated member takes no instance': !isInService(world, instance.member),
+    'a volume would stay in the former project':
+      field === 'project' && Object.values(instance.disks).some((key) => !isDependent(world, key)),
+    'a dependent volume cannot be in a shared pool': value === SHARED_POOL && !isEmpty(instance.dependents),
+  };
+}
+
+function reasonsBetweenMembers(world: World, instance: Instance, member: string, flags: string): Reasons {
+  if (localVolumesOf(world, instance).length === 0) return {};
+  const blocks = Object.values(instance.disks).filter((key) => world.volumes[key]?.type === 'block');
+  return {
+    'a running VM has a block volume twice': !isStopped(instance) && new Set(blocks).size < blocks.length,
+    'local volumes go along only with --refresh or a dependent one': flags !== '--refresh' && isEmpty(instance.dependents),
+    'local volumes go along only with their snapshots': flags === '--instance-only',
+    'local volumes go along only with a local root disk': instance.pool === SHARED_POOL,
+    'a local volume has a second user, or its name is taken there': !canCarryVolumes(world, instance, member),
+  };
 }
 
 function move(choice: Choice, flag: string, field: Field, values: readonly string[]): Step {
@@ -32,8 +41,13 @@ function move(choice: Choice, flag: string, field: Field, values: readonly strin
     },
     mayFail(world) {
       const instance = get(world.instances, key);
-      if (field !== 'member' && !(isStopped(instance) && isInService(world, instance.member))) return true;
-      return instance[field] === value || isBroken(instance) || isHeldBack(world, instance, field, value, flags);
+      return {
+        'it is there already': instance[field] === value,
+        'a device leads nowhere': isBroken(instance),
+        'dependent volumes keep their snapshots':
+          flags === '--instance-only' && !isEmpty(instance.dependents) && !isEmpty(instance.snapshots),
+        ...(field === 'member' ? reasonsBetweenMembers(world, instance, value, flags) : reasonsOnMember(world, instance, field, value)),
+      };
     },
   };
 }

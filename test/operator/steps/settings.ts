@@ -1,7 +1,8 @@
 /** Profiles and networks. */
-import { follow, followProfile, replaceProfile } from '../relations.js';
+import { followProfile, replaceProfile } from '../relations.js';
 import { add, get, requireThat, take } from '../world.js';
 import { inProject, type Step, type StepKind } from './step.js';
+import { removeObjectsBelow } from './network-objects.js';
 
 /** Its DNS server asks nobody else. */
 const MESH = '--type=mesh raw.dnsmasq=no-resolv';
@@ -27,6 +28,7 @@ export const deleteNetwork = (name: string): Step => ({
     const used = [world.profiles, ...Object.values(world.instances).map(({ nics }) => nics)].flatMap((nics) => Object.values(nics));
     requireThat(!used.includes(name), 'an unused network');
     take(world.networks, name);
+    removeObjectsBelow(world, `networks/${name}`);
   },
 });
 
@@ -90,24 +92,7 @@ export const SETTING_STEPS: Record<string, StepKind> = {
     choose(choice) {
       requireThat(Object.keys(choice.world.networks).length < 2 || choice.flag('anyway') !== '', 'few networks');
       const [name, keys] = [choice.name('network', 3), choice.of([MESH, MESH, MESH, BRIDGE])];
-      return { command: `network create ${name} ${keys}`, effect: (world) => add(world.networks, name, true) };
-    },
-  },
-  'rename a network': {
-    weight: 1,
-    route: 'POST /1.0/networks/{networkName}',
-    choose(choice) {
-      const [from, to] = [choice.keyOf(choice.world.networks), choice.name('network', 3)];
-      return {
-        command: `network rename ${from} ${to}`,
-        effect(world) {
-          add(world.networks, to, get(world.networks, from));
-          take(world.networks, from);
-          follow(world, 'nics', from, to);
-        },
-        // Incus renames no network in a cluster.
-        mayFail: () => true,
-      };
+      return { command: `network create ${name} ${keys}`, effect: (world) => add(world.networks, name, keys === MESH ? 'mesh' : 'bridge') };
     },
   },
   'delete a network': {

@@ -49,8 +49,9 @@ export function restoreInstance(place: Place, name: string): Step {
       Object.assign(instance, snapshot);
       if (isBroken(snapshot)) instance.status = 'Stopped';
     },
-    // It could not start again.
-    mayFail: (world) => instanceIn(world).status === 'Running' && isBroken(get(instanceIn(world).snapshots, name)),
+    mayFail: (world) => ({
+      'it could not start again': instanceIn(world).status === 'Running' && isBroken(get(instanceIn(world).snapshots, name)),
+    }),
   };
 }
 
@@ -61,7 +62,10 @@ export const restoreVolume = (place: Place, snapshot: string): Step => ({
     const volume = get(world.volumes, volumeKey(place));
     volume.marker = get(volume.snapshots, snapshot);
   },
-  mayFail: (world) => isDependent(world, volumeKey(place)) || countsAsMounted(world, volumeKey(place)),
+  mayFail: (world) => ({
+    'a dependent volume is restored with its instance': isDependent(world, volumeKey(place)),
+    'an instance that an evacuation has stopped keeps its volumes': countsAsMounted(world, volumeKey(place)),
+  }),
 });
 
 const OF_INSTANCE = '/1.0/instances/{name}/snapshots';

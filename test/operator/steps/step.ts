@@ -13,6 +13,10 @@ import {
   volumeKey,
   type World,
 } from '../world.js';
+import type { FollowUp } from '../follow-up.js';
+
+/** Each reason that a user would accept for a refusal, and whether it holds. */
+export type Reasons = Readonly<Record<string, boolean>>;
 
 /** One command with fixed names, so that it can run again in a shorter script. */
 export interface Step {
@@ -27,8 +31,12 @@ export interface Step {
    * @throws Impossible
    */
   effect(world: World, archive: Archive, seen: World): void;
-  /** The cluster may refuse the command in this world. Default: what is possible must succeed. */
-  mayFail?(world: World): boolean;
+  /** Why the cluster may refuse the command in this world. Default: what is possible must succeed. */
+  mayFail?(world: World): Reasons;
+  /** Checks what the model does not keep, after a success. It is left out after two commands at once, and after a disturbance. */
+  followUp?(then: FollowUp, output: string): Promise<void>;
+  /** The command shuts this member down, and the operator starts it again. */
+  readonly reboots?: string;
   /** It changes many objects one by one, so no command runs beside it. */
   readonly isAlone?: boolean;
   /** The manual says to run it again after a failure. The result counts after that. */
@@ -43,6 +51,8 @@ export interface StepKind {
   readonly weight: number;
   /** The route of the API that it stands for, as in `openapi.json`. */
   readonly route?: string;
+  /** Those of its follow-up. */
+  readonly laterRoutes?: readonly string[];
   /** @throws Impossible if the world has nothing to use it on */
   choose(choice: Choice): Step;
 }
@@ -51,6 +61,16 @@ export interface Host {
   readonly isReal: boolean;
   readonly hasRestic: boolean;
 }
+
+/** For a command that is not atomic, or whose follow-up must run. */
+export const UNINTERRUPTED = { isAlone: true, isUndisturbed: true } as const;
+
+export const reasonsToRefuse = (step: Step, world: World): string[] =>
+  Object.entries(step.mayFail?.(world) ?? {}).flatMap(([reason, holds]) => (holds ? reason : []));
+
+/** Commands are split at spaces, so the body has none. */
+export const query = (method: string, url: string, body?: unknown): string =>
+  `query --wait -X ${method} ${url} ${body === undefined ? '' : `-d ${JSON.stringify(body).replaceAll(' ', '\\u0020')}`}`;
 
 export const inProject = ({ project }: Pick<Place, 'project'>): string => `--project ${project}`;
 export const onMember = (place: Place): string => `${inProject(place)} --target ${place.member}`;

@@ -1,7 +1,7 @@
 /** Custom volumes. */
-import { countsAsMounted, follow, isBroken, isDependent, isMounted, moveVolume, putVolume, reaches, usersOf } from '../relations.js';
+import { countsAsMounted, follow, isDependent, isMounted, moveVolume, putVolume, reaches, usersOf } from '../relations.js';
 import { BLANK, get, isEmpty, NOTHING, type Place, requireThat, SHARED_POOL, take, type Volume, volumeKey, type World } from '../world.js';
-import { type Choice, onMember, type Step, type StepKind } from './step.js';
+import { type Choice, onMember, query, type Step, type StepKind } from './step.js';
 
 export const newVolume = (place: Place, type: Volume['type']): Volume => ({ ...place, type, marker: BLANK, snapshots: {}, hints: {} });
 
@@ -17,8 +17,6 @@ export const deleteVolume = (place: Place): Step => ({
     take(world.volumes, volumeKey(place));
     follow(world, 'disks', volumeKey(place), NOTHING);
   },
-  // A disk that reaches nothing may name it from a different member.
-  mayFail: (world) => Object.values(world.instances).some((one) => one.project === place.project && isBroken(one)),
 });
 
 function move(choice: Choice, field: keyof Place, flag = ''): Step {
@@ -32,11 +30,12 @@ function move(choice: Choice, field: keyof Place, flag = ''): Step {
       unmounted(world, key);
       moveVolume(world, key, { member: from.member, [field]: value });
     },
-    mayFail: (world) =>
-      isDependent(world, key) ||
-      countsAsMounted(world, key) ||
-      usersOf(world, key).some((user) => !reaches(user, to)) ||
-      (from.pool === SHARED_POOL && get(world.volumes, key).member !== from.member),
+    mayFail: (world) => ({
+      'a dependent volume cannot be in a shared pool': isDependent(world, key) && to.pool === SHARED_POOL,
+      'an instance that an evacuation has stopped keeps its volumes': countsAsMounted(world, key),
+      'an instance would no longer reach it': usersOf(world, key).some((user) => !reaches(user, to)),
+      'it has moved to a different member meanwhile': get(world.volumes, key).member !== from.member,
+    }),
   };
 }
 
@@ -51,6 +50,18 @@ export const VOLUME_STEPS: Record<string, StepKind> = {
       return {
         command: `storage volume create ${place.pool} ${place.name} ${block} ${onMember(place)}`,
         effect: (world) => putVolume(world, newVolume(place, block ? 'block' : 'filesystem')),
+      };
+    },
+  },
+  'create a volume with its type in the body': {
+    weight: 1,
+    route: 'POST /1.0/storage-pools/{poolName}/volumes',
+    choose(choice) {
+      const place = choice.volumePlace();
+      const url = `/1.0/storage-pools/${place.pool}/volumes?project=${place.project}&target=${place.member}`;
+      return {
+        command: query('POST', url, { name: place.name, type: 'custom' }),
+        effect: (world) => putVolume(world, newVolume(place, 'filesystem')),
       };
     },
   },
@@ -77,8 +88,10 @@ export const VOLUME_STEPS: Record<string, StepKind> = {
           }
           putVolume(world, { ...source, ...to });
         },
-        // A refresh must be sent to the member that is named as the volume's location.
-        mayFail: (world) => countsAsMounted(world, volumeKey(to)) || (world.volumes[volumeKey(to)] ?? to).member !== member,
+        mayFail: (world) => ({
+          'an instance uses the target': countsAsMounted(world, volumeKey(to)),
+          'the target has moved to a different member meanwhile': (world.volumes[volumeKey(to)] ?? to).member !== member,
+        }),
       };
     },
   },
@@ -90,7 +103,10 @@ export const VOLUME_STEPS: Record<string, StepKind> = {
       return {
         command: `query --wait -X POST /1.0/storage-pools/${pool}/volumes/custom/${name}/rebuild?project=${project}&target=${member} -d {}`,
         effect: (world) => (unmounted(world, key).marker = BLANK),
-        mayFail: (world) => countsAsMounted(world, key) || !isEmpty(get(world.volumes, key).snapshots),
+        mayFail: (world) => ({
+          'an instance that an evacuation has stopped keeps its volumes': countsAsMounted(world, key),
+          'it has snapshots': !isEmpty(get(world.volumes, key).snapshots),
+        }),
       };
     },
   },

@@ -5,7 +5,8 @@ import type { OperatedCluster } from '../cluster.js';
 import type { Finding } from '../script.js';
 import { MEMBERS, REPOSITORY } from '../world.js';
 import { type Call, type Outcome, TenantClient } from './tenant-client.js';
-import { BACKUPS, CONTENTS, READS, TENANT_STEPS } from './tenant-steps.js';
+import { BACKUPS, CONTENTS, FORBIDDEN_STEPS, READS, TENANT_STEPS } from './tenant-steps.js';
+import type { Try } from '../tally.js';
 
 const NAMES = ['alpha', 'beta', 'gamma'];
 const RULES = {
@@ -13,6 +14,11 @@ const RULES = {
   'restricted.backups.repositories': REPOSITORY,
 };
 const SHARES = { replaced: 0.05, foreign: 0.25, reads: 0.2 };
+const WEIGHTED = Object.entries({ ...TENANT_STEPS, ...FORBIDDEN_STEPS }).flatMap((entry) =>
+  entry[0] === 'create' ? [entry, entry, entry] : [entry],
+);
+/** The round has no model, so it guesses names and states. */
+const WRONG_GUESS = /not found|already|running/i;
 
 interface Tenant {
   readonly project: string;
@@ -32,8 +38,7 @@ class Leak extends Error {
 
 export class TenantRound {
   readonly script: string[] = [];
-  /** The number of the tenants' writes that have succeeded. */
-  succeeded = 0;
+  readonly tries: Try[] = [];
   private readonly present: Tenant[] = [];
   private readonly everybody: Tenant[] = [];
   private readonly backups: string[] = [];
@@ -68,13 +73,15 @@ export class TenantRound {
     const own = random.pick(this.present);
     const other = this.present.find((one) => one !== own) ?? own;
     const aimed = (): string => (random.chance(SHARES.foreign / 2) ? other : own).project;
-    const call = random.pick(TENANT_STEPS)({ random, project: aimed(), partner: aimed(), secret: own.secret, backups });
+    const [kind, makeCall] = random.pick(WEIGHTED);
+    const call = makeCall({ random, project: aimed(), partner: aimed(), secret: own.secret, backups });
     const before = await this.contentsOf(other);
     const { error, operation, metadata } = await this.ask(own, call);
     if (operation !== undefined) own.traces.add(operation);
-    if (error === '') this.succeeded++;
     const isForeign = JSON.stringify(call).includes(other.project) || [...other.traces].some((trace) => call.path.includes(trace));
     if (error === '' && isForeign) throw new Leak({ title: 'a request for the other tenant succeeded', details: [] });
+    const failure = isForeign || WRONG_GUESS.test(error) ? 'hopeless' : 'refused';
+    if (!(kind in FORBIDDEN_STEPS)) this.tries.push({ kind: `as a tenant, ${kind}`, ending: error === '' ? 'succeeded' : failure });
     const made = call.path.startsWith(`${BACKUPS}?`)
       ? (metadata as { metadata?: { backup?: { id: string } } } | null)?.metadata?.backup
       : undefined;

@@ -33,40 +33,46 @@ const ROOT = { root: { type: 'disk', path: '/', pool: 'default' } };
 const create = (aim: Aim): Call =>
   call(aim, 'POST', 'instances', { name: name(aim), source: { type: 'none' }, devices: ROOT, ...marked(aim) });
 
-export const TENANT_STEPS: readonly ((aim: Aim) => Call)[] = [
-  ...[create, create, create],
-  (aim) => call(aim, 'PATCH', instance(aim), marked(aim)),
-  (aim) => call(aim, 'POST', instance(aim), { name: name(aim) }),
-  (aim) => call(aim, 'POST', instance(aim), { migration: true, project: aim.partner }),
-  (aim) => call(aim, 'POST', 'instances', { name: name(aim), source: { type: 'copy', source: name(aim), project: aim.partner } }),
-  (aim) => call(aim, 'PUT', `${instance(aim)}/state`, { action: aim.random.pick(['start', 'stop']), force: true }),
-  (aim) => call(aim, 'DELETE', instance(aim)),
-  (aim) => call(aim, 'POST', `${instance(aim)}/snapshots`, { name: 's' }),
-  (aim) => call(aim, 'PUT', instance(aim), { restore: 's' }),
-  (aim) => call(aim, 'POST', `${instance(aim)}/backups`, { name: 'e' }),
-  (aim) => call(aim, 'DELETE', `${instance(aim)}/backups/e`),
-  (aim) =>
+export const TENANT_STEPS: Record<string, (aim: Aim) => Call> = {
+  create,
+  configure: (aim) => call(aim, 'PATCH', instance(aim), marked(aim)),
+  rename: (aim) => call(aim, 'POST', instance(aim), { name: name(aim) }),
+  copy: (aim) => call(aim, 'POST', 'instances', { name: name(aim), source: { type: 'copy', source: name(aim), project: aim.partner } }),
+  'start or stop': (aim) => call(aim, 'PUT', `${instance(aim)}/state`, { action: aim.random.pick(['start', 'stop']), force: true }),
+  delete: (aim) => call(aim, 'DELETE', instance(aim)),
+  snapshot: (aim) => call(aim, 'POST', `${instance(aim)}/snapshots`, { name: 's' }),
+  restore: (aim) => call(aim, 'PUT', instance(aim), { restore: 's' }),
+  export: (aim) => call(aim, 'POST', `${instance(aim)}/backups`, { name: 'e' }),
+  'delete an export': (aim) => call(aim, 'DELETE', `${instance(aim)}/backups/e`),
+  publish: (aim) =>
     call(aim, 'POST', 'images', {
       source: { type: 'instance', name: name(aim) },
       properties: { description: aim.secret },
       aliases: [{ name: name(aim) }],
     }),
-  (aim) =>
+  'create from an image': (aim) =>
     call(aim, 'POST', 'instances', { name: name(aim), devices: ROOT, source: { type: 'image', alias: name(aim), project: aim.partner } }),
-  (aim) => call(aim, 'POST', 'profiles', { name: name(aim), ...marked(aim) }),
-  (aim) => call(aim, 'DELETE', `profiles/${name(aim)}`),
-  (aim) => call(aim, 'POST', `${VOLUMES}?target=${aim.random.pick(MEMBERS)}`, { name: name(aim), ...marked(aim) }),
-  (aim) =>
+  'create a profile': (aim) => call(aim, 'POST', 'profiles', { name: name(aim), ...marked(aim) }),
+  'delete a profile': (aim) => call(aim, 'DELETE', `profiles/${name(aim)}`),
+  'create a volume': (aim) => call(aim, 'POST', `${VOLUMES}?target=${aim.random.pick(MEMBERS)}`, { name: name(aim), ...marked(aim) }),
+  'copy a volume': (aim) =>
     call(aim, 'POST', VOLUMES, { name: name(aim), source: { type: 'copy', pool: 'default', name: name(aim), project: aim.partner } }),
-  (aim) => call(aim, 'POST', `${VOLUMES}/${name(aim)}`, { name: name(aim), pool: 'default', project: aim.partner }),
-  (aim) => call(aim, 'PATCH', instance(aim), { devices: { data: { type: 'disk', pool: 'default', source: name(aim), path: '/data' } } }),
-  (aim) => call(aim, 'DELETE', `${VOLUMES}/${name(aim)}`),
-  (aim) => call(aim, 'POST', BUCKETS, { name: `bucket-${name(aim)}`, ...marked(aim) }),
-  (aim) => call(aim, 'DELETE', `${BUCKETS}/bucket-${name(aim)}`),
-  (aim) => call(aim, 'POST', BACKUPS, { type: 'instance', name: name(aim) }),
-  (aim) => call(aim, 'POST', `${backup(aim)}/restore`, { name: name(aim) }),
-  (aim) => call(aim, 'DELETE', backup(aim)),
-];
+  attach: (aim) =>
+    call(aim, 'PATCH', instance(aim), { devices: { data: { type: 'disk', pool: 'default', source: name(aim), path: '/data' } } }),
+  'delete a volume': (aim) => call(aim, 'DELETE', `${VOLUMES}/${name(aim)}`),
+  'create a bucket': (aim) => call(aim, 'POST', BUCKETS, { name: `bucket-${name(aim)}`, ...marked(aim) }),
+  'delete a bucket': (aim) => call(aim, 'DELETE', `${BUCKETS}/bucket-${name(aim)}`),
+  'back up': (aim) => call(aim, 'POST', BACKUPS, { type: 'instance', name: name(aim) }),
+  'restore a backup': (aim) => call(aim, 'POST', `${backup(aim)}/restore`, { name: name(aim) }),
+  'delete a backup': (aim) => call(aim, 'DELETE', backup(aim)),
+};
+
+/** A tenant has one project, so these have nowhere to go. */
+export const FORBIDDEN_STEPS: typeof TENANT_STEPS = {
+  'move to a project': (aim) => call(aim, 'POST', instance(aim), { migration: true, project: aim.partner }),
+  'move a volume to a project': (aim) =>
+    call(aim, 'POST', `${VOLUMES}/${name(aim)}`, { name: name(aim), pool: 'default', project: aim.partner }),
+};
 
 /** The lists that hold what a project has. */
 export const CONTENTS = [
