@@ -35,19 +35,11 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "copy.h"
+
 int copy_main(int argc, char **argv);
 
-enum { THREADS_MAX = 16, BUFFER_BYTES = 256 * 1024, XATTR_BYTES = 64 * 1024, LINK_BUCKETS = 4096, DISK_BYTES_MIN = 1024 * 1024 };
-
-/* A directory being copied. It stays open until its last subdirectory has been opened; then `refs` drops to 0. */
-struct directory {
-	struct directory *parent;
-	struct directory *next; /* in the queue */
-	atomic_int refs;
-	int source;
-	int target;
-	char name[];
-};
+enum { THREADS_MAX = 16, BUFFER_BYTES = 256 * 1024, LINK_BUCKETS = 4096, DISK_BYTES_MIN = 1024 * 1024 };
 
 /* The first copy of a file that has several names, by the inode it came from. */
 struct first_link {
@@ -57,27 +49,23 @@ struct first_link {
 	char path[];
 };
 
-struct worker {
-	char *data;
-	char *names; /* xattr names */
-	char *value; /* xattr value */
-};
-
 static pthread_mutex_t queue_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t queue_changed = PTHREAD_COND_INITIALIZER;
 static struct directory *queue;
 static int directories_open; /* queued or being worked on; 0 means done */
 
-static pthread_mutex_t links_lock = PTHREAD_MUTEX_INITIALIZER;
+pthread_mutex_t links_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct first_link *links[LINK_BUCKETS];
 
+static long threads;
+static visit_directory *visitor;
 static int target_root = -1;
 static atomic_bool can_clone = true;
 /* Whom new files belong to. Always us: no directory we make has set-group-id before it is complete. */
 static uid_t own_uid;
 static gid_t own_gid;
 
-static _Noreturn void fail(const struct directory *at, const char *name, const char *what)
+_Noreturn void fail_at(const struct directory *at, const char *name, const char *what)
 {
 	int error = errno;
 	const char *parts[64];
@@ -118,12 +106,13 @@ static void release(struct directory *dir)
 	}
 }
 
-static void enqueue(struct directory *parent, const char *name)
+void enqueue_directory(struct directory *parent, const char *name, struct entry *known)
 {
 	size_t length = strlen(name) + 1;
 	struct directory *dir = allocate(sizeof(*dir) + length);
 
 	dir->parent = parent;
+	dir->known = known;
 	dir->refs = 1;
 	dir->source = dir->target = -1;
 	memcpy(dir->name, name, length);
@@ -147,15 +136,17 @@ static void copy_fd_xattrs(struct worker *worker, int from, int to, const struct
 	if (length < 0 && errno == ENOTSUP)
 		return;
 	if (length < 0)
-		fail(dir, name, "list the attributes of");
+		fail_at(dir, name, "list the attributes of");
 	for (char *key = worker->names; key < worker->names + length; key += strlen(key) + 1) {
 		ssize_t size = fgetxattr(from, key, worker->value, XATTR_BYTES);
 
+		if (size < 0 && errno == ENODATA)
+			continue; /* removed since the listing */
 		if (size < 0)
-			fail(dir, name, "read an attribute of");
+			fail_at(dir, name, "read an attribute of");
 		/* Properties of btrfs, such as the compression, mean nothing on other file systems. */
 		if (fsetxattr(to, key, worker->value, (size_t)size, 0) != 0 && (errno != ENOTSUP || strncmp(key, "btrfs.", 6) != 0))
-			fail(dir, name, "set an attribute of");
+			fail_at(dir, name, "set an attribute of");
 	}
 }
 
@@ -168,51 +159,53 @@ static void copy_path_xattrs(struct worker *worker, const struct directory *dir,
 	snprintf(to, sizeof(to), "/proc/self/fd/%d/%s", dir->target, name);
 	ssize_t length = llistxattr(from, worker->names, XATTR_BYTES);
 
-	if (length < 0 && errno == ENOTSUP)
+	if (length < 0 && (errno == ENOTSUP || errno == ENOENT))
 		return;
 	if (length < 0)
-		fail(dir, name, "list the attributes of");
+		fail_at(dir, name, "list the attributes of");
 	for (char *key = worker->names; key < worker->names + length; key += strlen(key) + 1) {
 		ssize_t size = lgetxattr(from, key, worker->value, XATTR_BYTES);
 
+		if (size < 0 && (errno == ENODATA || errno == ENOENT))
+			continue;
 		if (size < 0)
-			fail(dir, name, "read an attribute of");
+			fail_at(dir, name, "read an attribute of");
 		if (lsetxattr(to, key, worker->value, (size_t)size, 0) != 0)
-			fail(dir, name, "set an attribute of");
+			fail_at(dir, name, "set an attribute of");
 	}
 }
 
 /* Owner before mode: changing the owner clears set-user-id. Capabilities are attributes: after both. Times last. */
-static void copy_fd_attributes(struct worker *worker, int from, int to, const struct stat *wanted, mode_t made_with,
-			       const struct directory *dir, const char *name)
+void copy_fd_attributes(struct worker *worker, int from, int to, const struct stat *wanted, mode_t made_with,
+			const struct directory *dir, const char *name)
 {
 	bool owned = wanted->st_uid == own_uid && wanted->st_gid == own_gid;
 
 	if (!owned && fchown(to, wanted->st_uid, wanted->st_gid) != 0)
-		fail(dir, name, "change the owner of");
+		fail_at(dir, name, "change the owner of");
 	if ((!owned || made_with != (wanted->st_mode & 07777)) && fchmod(to, wanted->st_mode & 07777) != 0)
-		fail(dir, name, "change the mode of");
+		fail_at(dir, name, "change the mode of");
 	copy_fd_xattrs(worker, from, to, dir, name);
 	struct timespec times[2] = { wanted->st_atim, wanted->st_mtim };
 
 	if (futimens(to, times) != 0)
-		fail(dir, name, "set the times of");
+		fail_at(dir, name, "set the times of");
 }
 
-static void copy_path_attributes(struct worker *worker, const struct stat *wanted, const struct directory *dir, const char *name)
+void copy_path_attributes(struct worker *worker, const struct stat *wanted, const struct directory *dir, const char *name)
 {
 	bool owned = wanted->st_uid == own_uid && wanted->st_gid == own_gid;
 
 	if (!owned && fchownat(dir->target, name, wanted->st_uid, wanted->st_gid, AT_SYMLINK_NOFOLLOW) != 0)
-		fail(dir, name, "change the owner of");
+		fail_at(dir, name, "change the owner of");
 	/* A symbolic link has no mode; fchmodat would follow it. */
 	if (!S_ISLNK(wanted->st_mode) && fchmodat(dir->target, name, wanted->st_mode & 07777, 0) != 0)
-		fail(dir, name, "change the mode of");
+		fail_at(dir, name, "change the mode of");
 	copy_path_xattrs(worker, dir, name);
 	struct timespec times[2] = { wanted->st_atim, wanted->st_mtim };
 
 	if (utimensat(dir->target, name, times, AT_SYMLINK_NOFOLLOW) != 0)
-		fail(dir, name, "set the times of");
+		fail_at(dir, name, "set the times of");
 }
 
 /* --- hard links ------------------------------------------------------------------------------------------------ */
@@ -238,10 +231,10 @@ static char *path_of(const struct directory *dir, const char *name, char *buffer
 }
 
 /*
- * True: the name was linked to an earlier copy of the same file. False: this is the first name; `links_lock` is held and
+ * Returns the path of an earlier copy of the same file. NULL: this is the first name; `links_lock` is held and
  * the caller unlocks it once the name exists, so that no second thread looks for it before.
  */
-static bool link_to_first(const struct stat *st, const struct directory *dir, const char *name)
+const char *first_name_of(const struct stat *st, const struct directory *dir, const char *name)
 {
 	struct first_link **bucket = &links[(st->st_ino ^ st->st_dev) % LINK_BUCKETS];
 
@@ -249,17 +242,15 @@ static bool link_to_first(const struct stat *st, const struct directory *dir, co
 	for (struct first_link *link = *bucket; link != NULL; link = link->next) {
 		if (link->inode != st->st_ino || link->device != st->st_dev)
 			continue;
-		if (linkat(target_root, link->path, dir->target, name, 0) != 0)
-			fail(dir, name, "link");
 		pthread_mutex_unlock(&links_lock);
-		return true;
+		return link->path;
 	}
 	char buffer[PATH_MAX];
 	char *path = path_of(dir, name, buffer, sizeof(buffer));
 
 	if (path == NULL) {
 		errno = ENAMETOOLONG;
-		fail(dir, name, "remember");
+		fail_at(dir, name, "remember");
 	}
 	size_t length = strlen(path) + 1;
 	struct first_link *link = allocate(sizeof(*link) + length);
@@ -269,7 +260,29 @@ static bool link_to_first(const struct stat *st, const struct directory *dir, co
 	memcpy(link->path, path, length);
 	link->next = *bucket;
 	*bucket = link;
-	return false;
+	return NULL;
+}
+
+/* False: see `first_name_of`. */
+static bool link_to_first(const struct stat *st, const struct directory *dir, const char *name)
+{
+	const char *first = first_name_of(st, dir, name);
+
+	if (first != NULL && linkat(target_root, first, dir->target, name, 0) != 0)
+		fail_at(dir, name, "link");
+	return first != NULL;
+}
+
+static void forget_links(void)
+{
+	for (int i = 0; i < LINK_BUCKETS; i++) {
+		while (links[i] != NULL) {
+			struct first_link *link = links[i];
+
+			links[i] = link->next;
+			free(link);
+		}
+	}
 }
 
 /* --- content --------------------------------------------------------------------------------------------------- */
@@ -283,7 +296,7 @@ static void copy_bytes(struct worker *worker, int from, int to, off_t at, off_t 
 		if (got < 0 && errno == EINTR)
 			continue;
 		if (got < 0)
-			fail(dir, name, "read");
+			fail_at(dir, name, "read");
 		if (got == 0)
 			return; /* shorter than it said: it is being written to */
 		for (ssize_t done = 0; done < got;) {
@@ -292,14 +305,14 @@ static void copy_bytes(struct worker *worker, int from, int to, off_t at, off_t 
 			if (put < 0 && errno == EINTR)
 				continue;
 			if (put < 0)
-				fail(dir, name, "write");
+				fail_at(dir, name, "write");
 			done += put;
 		}
 		at += got;
 	}
 }
 
-static void copy_content(struct worker *worker, int from, int to, const struct stat *st, const struct directory *dir, const char *name)
+void copy_content(struct worker *worker, int from, int to, const struct stat *st, const struct directory *dir, const char *name)
 {
 	if (st->st_size == 0)
 		return;
@@ -307,7 +320,7 @@ static void copy_content(struct worker *worker, int from, int to, const struct s
 		if (ioctl(to, FICLONE, from) == 0)
 			return;
 		if (errno != EOPNOTSUPP && errno != ENOTTY && errno != EXDEV && errno != EINVAL && errno != ENOSYS)
-			fail(dir, name, "clone");
+			fail_at(dir, name, "clone");
 		can_clone = false;
 	}
 	/*
@@ -324,16 +337,18 @@ static void copy_content(struct worker *worker, int from, int to, const struct s
 		if (data < 0 && errno == ENXIO)
 			break;
 		if (data < 0)
-			fail(dir, name, "find the data of");
+			fail_at(dir, name, "find the data of");
 		off_t hole = lseek(from, data, SEEK_HOLE);
 
+		if (hole < 0 && errno == ENXIO)
+			break; /* truncated meanwhile */
 		if (hole < 0)
-			fail(dir, name, "find the holes of");
+			fail_at(dir, name, "find the holes of");
 		copy_bytes(worker, from, to, data, hole, dir, name);
 		at = hole;
 	}
 	if (ftruncate(to, st->st_size) != 0)
-		fail(dir, name, "set the size of");
+		fail_at(dir, name, "set the size of");
 }
 
 static void copy_file(struct worker *worker, struct directory *dir, const char *name)
@@ -343,12 +358,12 @@ static void copy_file(struct worker *worker, struct directory *dir, const char *
 	struct stat st;
 
 	if (from < 0)
-		fail(dir, name, "open");
+		fail_at(dir, name, "open");
 	if (fstat(from, &st) != 0)
-		fail(dir, name, "look at");
+		fail_at(dir, name, "look at");
 	if (!S_ISREG(st.st_mode)) {
 		errno = ESTALE;
-		fail(dir, name, "copy");
+		fail_at(dir, name, "copy");
 	}
 	if (st.st_nlink > 1 && link_to_first(&st, dir, name)) {
 		close(from);
@@ -360,12 +375,12 @@ static void copy_file(struct worker *worker, struct directory *dir, const char *
 	if (st.st_nlink > 1)
 		pthread_mutex_unlock(&links_lock);
 	if (to < 0)
-		fail(dir, name, "create");
+		fail_at(dir, name, "create");
 	copy_content(worker, from, to, &st, dir, name);
 	copy_fd_attributes(worker, from, to, &st, made_with, dir, name);
 	close(from);
 	if (close(to) != 0)
-		fail(dir, name, "close");
+		fail_at(dir, name, "close");
 }
 
 static void copy_special(struct worker *worker, struct directory *dir, const char *name, const struct stat *st)
@@ -379,7 +394,7 @@ static void copy_special(struct worker *worker, struct directory *dir, const cha
 		ssize_t length = readlinkat(dir->source, name, text, sizeof(text) - 1);
 
 		if (length < 0)
-			fail(dir, name, "read the link");
+			fail_at(dir, name, "read the link");
 		text[length] = '\0';
 		made = symlinkat(text, dir->target, name);
 	} else {
@@ -388,7 +403,7 @@ static void copy_special(struct worker *worker, struct directory *dir, const cha
 	if (st->st_nlink > 1)
 		pthread_mutex_unlock(&links_lock);
 	if (made != 0)
-		fail(dir, name, "create");
+		fail_at(dir, name, "create");
 	copy_path_attributes(worker, st, dir, name);
 }
 
@@ -402,13 +417,13 @@ static void copy_entry(struct worker *worker, struct directory *dir, const struc
 		return;
 	}
 	if (fstatat(dir->source, name, &st, AT_SYMLINK_NOFOLLOW) != 0)
-		fail(dir, name, "look at");
+		fail_at(dir, name, "look at");
 	if (S_ISREG(st.st_mode)) {
 		copy_file(worker, dir, name);
 	} else if (S_ISDIR(st.st_mode)) {
 		if (mkdirat(dir->target, name, 0700) != 0)
-			fail(dir, name, "create");
-		enqueue(dir, name);
+			fail_at(dir, name, "create");
+		enqueue_directory(dir, name, NULL);
 	} else {
 		copy_special(worker, dir, name, &st);
 	}
@@ -423,20 +438,20 @@ static void copy_directory(struct worker *worker, struct directory *dir)
 		dir->source = openat(dir->parent->source, dir->name, flags);
 		dir->target = openat(dir->parent->target, dir->name, flags);
 		if (dir->source < 0 || dir->target < 0)
-			fail(dir->parent, dir->name, "open");
+			fail_at(dir->parent, dir->name, "open");
 	}
 	int listing = dup(dir->source);
 	DIR *stream = listing < 0 ? NULL : fdopendir(listing);
 	struct stat st;
 
 	if (stream == NULL || fstat(dir->source, &st) != 0)
-		fail(dir, ".", "list");
+		fail_at(dir, ".", "list");
 	for (;;) {
 		errno = 0;
 		struct dirent *entry = readdir(stream);
 
 		if (entry == NULL && errno != 0)
-			fail(dir, ".", "list");
+			fail_at(dir, ".", "list");
 		if (entry == NULL)
 			break;
 		if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
@@ -446,6 +461,11 @@ static void copy_directory(struct worker *worker, struct directory *dir)
 	/* The root keeps 0700 until everything below it is there: main finishes it. */
 	if (dir->parent != NULL)
 		copy_fd_attributes(worker, dir->source, dir->target, &st, 0700, dir, ".");
+}
+
+struct worker new_worker(void)
+{
+	return (struct worker){ allocate(BUFFER_BYTES), allocate(XATTR_BYTES), allocate(XATTR_BYTES) };
 }
 
 static void *work(void *argument)
@@ -462,7 +482,7 @@ static void *work(void *argument)
 
 		queue = dir->next;
 		pthread_mutex_unlock(&queue_lock);
-		copy_directory(worker, dir);
+		visitor(worker, dir);
 		release(dir);
 		pthread_mutex_lock(&queue_lock);
 		if (--directories_open == 0)
@@ -491,21 +511,21 @@ static void open_roots(struct directory *root, const char *source, const char *t
 {
 	root->source = open(source, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	if (root->source < 0)
-		fail(NULL, source, "open");
+		fail_at(NULL, source, "open");
 	bool made = mkdir(target, 0700) == 0;
 
 	if (!made && errno != EEXIST)
-		fail(NULL, target, "create");
+		fail_at(NULL, target, "create");
 	root->target = open(target, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	if (root->target < 0)
-		fail(NULL, target, "open");
+		fail_at(NULL, target, "open");
 	if (!made && !is_empty(root->target)) {
 		errno = ENOTEMPTY;
-		fail(NULL, target, "use");
+		fail_at(NULL, target, "use");
 	}
 	/* It may have got group and set-group-id of the directory it is in. */
 	if (fchown(root->target, own_uid, own_gid) != 0 || fchmod(root->target, 0700) != 0)
-		fail(NULL, target, "take");
+		fail_at(NULL, target, "take");
 	target_root = root->target;
 }
 
@@ -515,13 +535,57 @@ static int usage(void)
 	return 2;
 }
 
-int copy_main(int argc, char **argv)
+void prepare_copying(void)
 {
-	long threads = sysconf(_SC_NPROCESSORS_ONLN);
-	int option;
+	struct rlimit files;
 
+	threads = sysconf(_SC_NPROCESSORS_ONLN);
 	if (threads > 4)
 		threads = 4; /* beyond four, ext4 and xfs wait for their own locks */
+	own_uid = geteuid();
+	own_gid = getegid();
+	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	umask(0);
+	if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
+		files.rlim_cur = files.rlim_max;
+		setrlimit(RLIMIT_NOFILE, &files);
+	}
+}
+
+/* Calls `visit` for the roots, and for each directory that it enqueues. */
+void walk_trees(int source, int target, struct entry *known, visit_directory *visit)
+{
+	static struct worker workers[THREADS_MAX];
+	pthread_t ids[THREADS_MAX];
+
+	if (threads < 1)
+		threads = 1;
+	if (threads > THREADS_MAX)
+		threads = THREADS_MAX;
+	visitor = visit;
+	enqueue_directory(NULL, "", known);
+	queue->source = dup(source);
+	queue->target = dup(target);
+	for (long i = 0; i < threads; i++) {
+		if (workers[i].data == NULL)
+			workers[i] = new_worker();
+		if (i > 0 && pthread_create(&ids[i], NULL, work, &workers[i]) != 0)
+			fail_at(NULL, "thread", "start a");
+	}
+	work(&workers[0]);
+	for (long i = 1; i < threads; i++)
+		pthread_join(ids[i], NULL);
+	forget_links();
+}
+
+int copy_main(int argc, char **argv)
+{
+	struct worker worker = new_worker();
+	struct directory root;
+	struct stat st;
+	int option;
+
+	prepare_copying();
 	while ((option = getopt(argc, argv, "j:")) != -1) {
 		if (option != 'j')
 			return usage();
@@ -529,43 +593,10 @@ int copy_main(int argc, char **argv)
 	}
 	if (argc - optind != 2)
 		return usage();
-	if (threads < 1)
-		threads = 1;
-	if (threads > THREADS_MAX)
-		threads = THREADS_MAX;
-
-	own_uid = geteuid();
-	own_gid = getegid();
-	prctl(PR_SET_PDEATHSIG, SIGKILL);
-	umask(0);
-	struct rlimit files;
-
-	if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
-		files.rlim_cur = files.rlim_max;
-		setrlimit(RLIMIT_NOFILE, &files);
-	}
-
-	enqueue(NULL, "");
-	struct directory *root = queue;
-
-	atomic_fetch_add(&root->refs, 1); /* main's own, for the end */
-	open_roots(root, argv[optind], argv[optind + 1]);
-	pthread_t ids[THREADS_MAX];
-	struct worker workers[THREADS_MAX];
-
-	for (long i = 0; i < threads; i++) {
-		workers[i] = (struct worker){ allocate(BUFFER_BYTES), allocate(XATTR_BYTES), allocate(XATTR_BYTES) };
-		if (i > 0 && pthread_create(&ids[i], NULL, work, &workers[i]) != 0)
-			fail(NULL, "thread", "start a");
-	}
-	work(&workers[0]);
-	for (long i = 1; i < threads; i++)
-		pthread_join(ids[i], NULL);
-
-	struct stat st;
-
-	if (fstat(root->source, &st) != 0)
-		fail(NULL, argv[optind], "look at");
-	copy_fd_attributes(&workers[0], root->source, root->target, &st, 0700, NULL, argv[optind + 1]);
+	open_roots(&root, argv[optind], argv[optind + 1]);
+	walk_trees(root.source, root.target, NULL, copy_directory);
+	if (fstat(root.source, &st) != 0)
+		fail_at(NULL, argv[optind], "look at");
+	copy_fd_attributes(&worker, root.source, root.target, &st, 0700, NULL, argv[optind + 1]);
 	return 0;
 }

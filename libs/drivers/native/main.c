@@ -6,6 +6,7 @@
 /* copy.c keeps the argument layout of a program of its own. */
 int copy_main(int argc, char **argv);
 int command_ethtool(int argc, char **argv);
+int command_mirror(int argc, char **argv);
 
 static int command_copy(int argc, char **argv)
 {
@@ -41,6 +42,7 @@ static const struct {
 	{ "lane", command_lane },
 	{ "lend", command_lend },
 	{ "log", command_log },
+	{ "mirror", command_mirror },
 	{ "monitor", command_monitor },
 	{ "mount", command_mount },
 	{ "nodes", command_nodes },

@@ -77,6 +77,10 @@ export interface PoolCapabilities {
   readonly lendsDisks?: boolean;
   /** The pool itself knows which blocks of a disk have changed: see `Snapshots.mark`. */
   readonly tracksChanges?: boolean;
+  /** A snapshot copies the data while the writers are frozen. */
+  readonly copiesSnapshots?: boolean;
+  /** A volume of files can grow beyond its `size`. */
+  readonly ignoresSizes?: boolean;
   /** Unpacked images stay in the pool, and instances are clones of them. */
   readonly cachesImages: boolean;
   /** The API lists cached images as volumes of the pool. */

@@ -10,6 +10,12 @@ export interface Capture {
   release(): Promise<void>;
 }
 
+/** Files that were copied ahead while their volume was in use. A crash leaves nothing of them. */
+export interface Draft {
+  /** Removes them, unless they were used. */
+  release(): Promise<void>;
+}
+
 /** Names an instant of a disk, and asks for the changes since an earlier one. The pool keeps these two of each reader. */
 export interface DiskMark {
   readonly reader: string;
@@ -42,6 +48,11 @@ export interface Snapshots {
    * @throws Fault `conflict` when the name is taken
    */
   create(pool: PoolSpec, snapshot: SnapshotRef, signal: AbortSignal, source?: CopySource | Fill): Promise<void>;
+  /**
+   * Copies a volume of files ahead, so that its next snapshot or copy into this pool reads only what has changed.
+   * @returns Undefined where the pool cannot, or need not.
+   */
+  draft?(pool: PoolSpec, source: CopySource, signal: AbortSignal): Promise<Draft | undefined>;
   /** Whether {@link create} captures all files of a volume at one instant, so that the instance need not be frozen. */
   areAtomic(pool: PoolSpec): Promise<boolean>;
   /** As {@link create}, for reading. @returns Undefined where that would copy the data: on `dir` and thick `lvm`. */

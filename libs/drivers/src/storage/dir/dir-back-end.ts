@@ -25,7 +25,7 @@ export class DirBackEnd implements TreeBackEnd {
   readonly hasOtherMembers = hasOtherMembers;
 
   constructor(
-    private readonly options: Pick<DriverOptions, 'clock' | 'copier'>,
+    private readonly options: Pick<DriverOptions, 'clock' | 'copier' | 'sidecar'>,
     private readonly spareOptions: SpareOptions,
   ) {}
 
@@ -52,7 +52,7 @@ export class DirBackEnd implements TreeBackEnd {
     await trash.sweep();
     const copier = new TreeCopier(this.options.copier);
     const spares = new SpareClones(staging, copier, trash, this.options.clock, this.spareOptions, onProblem);
-    return { trees: new DirTrees(copier, trash), spares, trash };
+    return { trees: new DirTrees(copier, trash, this.options.sidecar, onProblem), spares, trash };
   }
 
   async unmount(pool: PoolSpec): Promise<void> {

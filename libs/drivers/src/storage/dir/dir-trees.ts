@@ -7,15 +7,23 @@ import type { Trash } from '../trees/tree-removal.js';
 import type { Trees } from '../trees/trees.js';
 import { renameDurably, syncFileSystem } from '../trees/durable.js';
 import { mkdir, rename } from '../../host/lanes/files.js';
+import type { Draft } from '../contract/snapshots.js';
+import { type OnProblem, reporting } from '../programs/programs.js';
+import { discardStaged } from '../trees/discard-staged.js';
+import { Mirror } from '../trees/mirror.js';
 
 /** Trees as plain directories. A clone is a copy, with reflinks where the file system has them. */
 export class DirTrees implements Trees {
   readonly clonesAtOnce = false;
   readonly movesSnapshotsTogether = true;
+  /** By the path of the source. */
+  private readonly drafts = new Map<string, Mirror>();
 
   constructor(
     private readonly copier: Copier,
     private readonly trash: Trash,
+    private readonly sidecar: string,
+    private readonly onProblem: OnProblem,
   ) {}
 
   async make(path: string): Promise<void> {
@@ -30,8 +38,41 @@ export class DirTrees implements Trees {
     return this.trash.makeApart(path);
   }
 
-  copy(source: CopySource, path: string, signal: AbortSignal): Promise<void> {
-    return copyVolume(this.copier, sourcePath(source), path, signal);
+  async draft(source: CopySource, path: string, signal: AbortSignal): Promise<Draft> {
+    const from = sourcePath(source);
+    // The checkpoint of a stack drafts all its volumes before it asks for their snapshots.
+    if (this.drafts.has(from)) return { release: () => Promise.resolve() };
+    const mirror = await Mirror.open({ sidecar: this.sidecar, source: from, target: path });
+    const discard = (): Promise<void> => this.discardDraft(mirror);
+    try {
+      await mirror.draft(signal);
+    } catch (error) {
+      await discard();
+      throw error;
+    }
+    if (this.drafts.has(from)) return { release: discard };
+    this.drafts.set(from, mirror);
+    return {
+      release: async () => {
+        if (this.drafts.get(from) !== mirror) return;
+        this.drafts.delete(from);
+        await discard();
+      },
+    };
+  }
+
+  async copy(source: CopySource, path: string, signal: AbortSignal): Promise<void> {
+    const from = sourcePath(source);
+    const mirror = this.drafts.get(from);
+    if (mirror === undefined) return copyVolume(this.copier, from, path, signal);
+    this.drafts.delete(from);
+    try {
+      await mirror.finish(signal);
+      await rename(mirror.order.target, path);
+    } catch (error) {
+      await this.discardDraft(mirror);
+      throw error;
+    }
   }
 
   clone(from: string, path: string, signal: AbortSignal): Promise<void> {
@@ -68,5 +109,12 @@ export class DirTrees implements Trees {
   async discard(path: string): Promise<void> {
     await requireNoMounts(path);
     await this.trash.discard(path);
+  }
+
+  private discardDraft(mirror: Mirror): Promise<void> {
+    const { target } = mirror.order;
+    return reporting(this.onProblem, `Failed to remove "${target}". The next start tries again`, () =>
+      mirror.close().finally(() => discardStaged(this, target, this.onProblem)),
+    );
   }
 }

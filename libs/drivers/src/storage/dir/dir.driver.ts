@@ -35,7 +35,13 @@ export const DIR: StorageDriverDefinition = {
     },
   },
   volumeKeys: { rules: {}, texts: {} },
-  capabilities: (config) => ({ shared: isShared(config), cachesImages: true, listsImages: false }),
+  capabilities: (config) => ({
+    shared: isShared(config),
+    copiesSnapshots: true,
+    ignoresSizes: true,
+    cachesImages: true,
+    listsImages: false,
+  }),
   sharedKey: SHARED_KEY,
   load: (options) => Promise.resolve(dirDriver(options)),
 };

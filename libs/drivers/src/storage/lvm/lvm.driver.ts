@@ -29,7 +29,7 @@ export const LVM: StorageDriverDefinition = {
   poolKeys: LVM_POOL_KEYS,
   volumeKeys: LVM_VOLUME_KEYS,
   // Without a thin pool, an unpacked image would reserve a whole volume and share none of it.
-  capabilities: (config) => ({ shared: false, cachesImages: isThin({ config }), listsImages: true }),
+  capabilities: (config) => ({ shared: false, copiesSnapshots: !isThin({ config }), cachesImages: isThin({ config }), listsImages: true }),
   requires: { tools: ['lvm'], module: 'dm-mod' },
   probes: (use) => ({
     lvm: () => probeDriver(use, ['lvm'], ['dm_mod', 'BLK_DEV_DM', 'LVM pools']),

@@ -24,7 +24,7 @@ export const LVMCLUSTER: StorageDriverDefinition = {
   },
   poolKeys: LVMCLUSTER_POOL_KEYS,
   volumeKeys: LVMCLUSTER_VOLUME_KEYS,
-  capabilities: () => ({ shared: true, exclusive: true, lendsDisks: true, cachesImages: false, listsImages: false }),
+  capabilities: () => ({ shared: true, exclusive: true, lendsDisks: true, copiesSnapshots: true, cachesImages: false, listsImages: false }),
   requires: { tools: TOOLS, module: 'dm-mod' },
   probes: (use): Probes => ({
     ...(use.isUsed || use.isAvailable ? { lvmcluster: () => probeDriver(use, TOOLS, ['dm_mod', 'BLK_DEV_DM', 'shared LVM pools']) } : {}),

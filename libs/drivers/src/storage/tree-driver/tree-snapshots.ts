@@ -1,7 +1,7 @@
 import { invariant } from '@incus/base/invariant.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { diskIn } from '../../disk/disk-file.js';
-import type { Capture, DiskMark, MarkedDisk, Snapshots } from '../contract/snapshots.js';
+import type { Capture, DiskMark, Draft, MarkedDisk, Snapshots } from '../contract/snapshots.js';
 import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef } from '../contract/specs.js';
 import { alreadyThere, snapshotPath, snapshotsPath, volumePath } from '../layout/volume-layout.js';
 import { mountsIn, refuseForeign } from '../trees/foreign-objects.js';
@@ -13,6 +13,8 @@ import { exists, removeIfEmpty } from '../trees/tree-paths.js';
 
 /** Mode of the directory of an instance's volume: only root and the container itself can enter it. */
 const CLOSED = 0o100;
+
+const hasDisk = ({ type, content = 'filesystem' }: VolumeRef): boolean => type === 'virtual-machine' || content !== 'filesystem';
 
 /** Snapshots are whole trees at TYPE-snapshots/VOLUME/SNAPSHOT. Like volumes, they appear and disappear in one step. */
 export class TreeSnapshots implements Snapshots {
@@ -65,6 +67,12 @@ export class TreeSnapshots implements Snapshots {
     await trees.seal(target);
   }
 
+  async draft(pool: PoolSpec, source: CopySource, signal: AbortSignal): Promise<Draft | undefined> {
+    // A disk in use always changes, and would be copied twice.
+    if (hasDisk(source.from)) return undefined;
+    return (await this.parts.pools.trees(pool)).draft?.(source, this.parts.pools.stagingPath(pool, 'copy'), signal);
+  }
+
   async areAtomic(pool: PoolSpec): Promise<boolean> {
     return (await this.parts.pools.trees(pool)).snapshotsAtomically === true;
   }
@@ -78,8 +86,7 @@ export class TreeSnapshots implements Snapshots {
       await trees.activate?.(source);
       await trees.reach(source);
       await cloneBriefly(trees, source, path, signal);
-      const hasDisk = volume.type === 'virtual-machine' || (volume.content ?? 'filesystem') !== 'filesystem';
-      return { path, disk: hasDisk ? await diskIn(path) : undefined, release };
+      return { path, disk: hasDisk(volume) ? await diskIn(path) : undefined, release };
     } catch (error) {
       await release();
       throw error;

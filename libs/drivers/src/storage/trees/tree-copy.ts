@@ -4,6 +4,7 @@ import { formatByteSize } from '@incus/api/values/units.js';
 import { run } from '../programs/programs.js';
 import { copyDisk } from '../../disk/disk-content.js';
 import { diskIn, fileDisk } from '../../disk/disk-file.js';
+import type { ProcessResult } from '../../host/programs/process.js';
 
 export interface CopyOptions {
   readonly signal?: AbortSignal;
@@ -43,11 +44,14 @@ export class TreeCopier implements Copier {
         : [...this.program, source, target];
     const argv = [...calm, ...command] as [string, ...string[]];
     const result = await run(argv, options.signal === undefined ? {} : { signal: options.signal });
-    if (result.exitCode === 0) return;
-    const said = result.stderr.trim().slice(-2000);
-    if (said.includes('No space left on device')) throw await noSpace(source, said);
-    throw new Fault('internal', `Failed to copy: ${said || `exit status ${result.exitCode}`}`);
+    if (result.exitCode !== 0) throw await copyFailure(source, result);
   }
+}
+
+export async function copyFailure(source: string, { exitCode, stderr }: Omit<ProcessResult, 'stdout'>): Promise<Fault> {
+  const said = stderr.trim().slice(-2000);
+  if (said.includes('No space left on device')) return noSpace(source, said);
+  return new Fault('internal', `Failed to copy: ${said || `exit status ${exitCode}`}`);
 }
 
 /** Adds the space that the copy needs to the error. */

@@ -1,6 +1,6 @@
 import type { VolumeDisk } from '../../disk/disk-file.js';
 import type { Handover } from '../contract/handover.js';
-import type { DiskMark, MarkedDisk } from '../contract/snapshots.js';
+import type { DiskMark, Draft, MarkedDisk } from '../contract/snapshots.js';
 import type { CopySource, VolumeRef, VolumeSpec } from '../contract/specs.js';
 
 /** Trees of a pool whose disks are kept apart from them. */
@@ -40,6 +40,8 @@ export interface Trees {
    * @param volume What it will be, where that is known.
    */
   copy(source: CopySource, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void>;
+  /** See `Snapshots.draft`. The next {@link copy} of the source uses it. @param path Its temporary name. */
+  draft?(source: CopySource, path: string, signal: AbortSignal): Promise<Draft>;
   /** As {@link copy}, from any tree of this pool, such as a staged one. */
   clone(from: string, path: string, signal: AbortSignal): Promise<void>;
   /** As {@link clone}, for a tree that is only read and then discarded. It ignores a pool's wish for whole copies. Default: `clone`. */

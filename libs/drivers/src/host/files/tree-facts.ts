@@ -1,0 +1,17 @@
+/** Questions about a directory or a file that may be changing. They follow no symbolic link in it. */
+import { Fault } from '@incus/base/fault.js';
+import { run, TRANSFER } from '../programs/process.js';
+
+export async function usedBytes(path: string): Promise<number> {
+  // It also fails for a file that vanishes, but still prints the sum.
+  const { stdout, stderr } = await run(['du', '--summarize', '--block-size=1', '--', path], TRANSFER);
+  const bytes = Number.parseInt(stdout, 10);
+  if (Number.isNaN(bytes)) throw new Fault('internal', `Failed to measure ${path}: ${stderr.trim()}`);
+  return bytes;
+}
+
+/** True when in doubt. @param path Absolute. */
+export async function hasChangedSince(path: string, sinceMs: number): Promise<boolean> {
+  const { exitCode, stdout } = await run(['find', path, '-newerct', `@${(sinceMs / 1000).toFixed(3)}`, '-print', '-quit'], TRANSFER);
+  return exitCode !== 0 || stdout !== '';
+}
