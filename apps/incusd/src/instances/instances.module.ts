@@ -146,7 +146,7 @@ import { InstanceProfileUsers } from './update/profile-users.js';
 import { InstanceSnapshotKind } from './snapshots/instance-snapshot-kind.js';
 import { InstanceSnapshotsController } from './snapshots/instance-snapshots.controller.js';
 import { InstanceSnapshotsService } from './snapshots/instance-snapshots.service.js';
-import { RunningCopies } from './snapshots/running-copies.js';
+import { WriterHolds } from './snapshots/writer-holds.js';
 import { ScheduledStartupSnapshots } from './snapshots/startup-snapshots.js';
 import { SnapshotRestoreService } from './snapshots/snapshot-restore.service.js';
 import { RestorePlanner } from './snapshots/restore-planner.js';
@@ -193,6 +193,7 @@ import { InstanceReplacement } from './in-place/instance-replacement.js';
 import { ReplacementPlanner } from './in-place/replacement-planner.js';
 import { NicMtusReconciler } from './update/nic-mtus.reconciler.js';
 import { ImportWorkflow } from './imports/import-workflow.js';
+import { VolumeInstants } from '../storage/custom-volumes/volume-instants.js';
 
 @Module({
   imports: [DriversModule, OperationsModule, ImagesModule, StorageModule, NetworksModule, NetworkAclsModule],
@@ -374,7 +375,7 @@ import { ImportWorkflow } from './imports/import-workflow.js';
     PlacementScriptlet,
     StartScriptlet,
     ProfileRollout,
-    RunningCopies,
+    WriterHolds,
     SnapshotRestoreService,
     RestorePlanner,
     SnapshotRollback,
@@ -393,7 +394,7 @@ import { ImportWorkflow } from './imports/import-workflow.js';
     InstanceImportService,
     InstanceReplacement,
     InstanceDeleteService,
-    RunningCopies,
+    WriterHolds,
     DiskSizes,
     InstanceAclsReconciler,
     InstanceExportKind,
@@ -437,7 +438,13 @@ import { ImportWorkflow } from './imports/import-workflow.js';
   ],
 })
 export class InstancesModule {
-  constructor(@Inject(NetworkAclsService) acls: NetworkAclsService, @Inject(InstanceAclsReconciler) nics: InstanceAclsReconciler) {
+  constructor(
+    @Inject(NetworkAclsService) acls: NetworkAclsService,
+    @Inject(InstanceAclsReconciler) nics: InstanceAclsReconciler,
+    @Inject(VolumeInstants) instants: VolumeInstants,
+    @Inject(WriterHolds) holds: WriterHolds,
+  ) {
+    instants.connect(holds);
     acls.addEnforcer(nics);
   }
 }

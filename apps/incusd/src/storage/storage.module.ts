@@ -73,6 +73,7 @@ import { MemberVolumeMoves } from './volume-migration/member-volume-moves.js';
 import { VolumeDeparture } from './volume-migration/volume-departure.js';
 import { VolumePlanController } from './custom-volumes/volume-plan.controller.js';
 import { VolumeReplacements } from './volume-exports/volume-replacements.js';
+import { VolumeInstants } from './custom-volumes/volume-instants.js';
 
 export const storageDriversProvider = {
   provide: StorageDriversOf.token,
@@ -136,6 +137,7 @@ const dependents = [
     DaemonStorageService,
     DaemonStorageTargets,
     VolumeHandlers,
+    VolumeInstants,
     VolumeLocks,
     VolumeCopyService,
     VolumeMovePlanner,
@@ -182,6 +184,7 @@ const dependents = [
     VolumeReplacements,
     VolumeHandlers,
     VolumeSnapshotsService,
+    VolumeInstants,
     VolumeLocks,
     HeldVolumes,
     RemoteVolumesReconciler,

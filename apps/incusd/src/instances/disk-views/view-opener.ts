@@ -8,7 +8,7 @@ import type { DiskViewsRequest } from '../../storage/core/disk-views.port.js';
 import type { NbdLock } from '../../core/changes/nbd-lock.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { REFUSED_RUNNING, REFUSED_STOPPED } from '../nbd/nbd.service.js';
-import { RunningCopies } from '../snapshots/running-copies.js';
+import { WriterHolds } from '../snapshots/writer-holds.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { type ViewPlan, ViewPlanner, type PlannedDisk } from './view-plan.js';
 import { PoolDisks } from './pool-disks.js';
@@ -37,7 +37,7 @@ export class ViewOpener {
     @Inject(PoolDisks) private readonly disks: PoolDisks,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
-    @Inject(RunningCopies) private readonly copies: RunningCopies,
+    @Inject(WriterHolds) private readonly holds: WriterHolds,
   ) {}
 
   /** @returns Undefined if a VM has started or stopped since `expected` was planned, so that different locks are needed. */
@@ -64,7 +64,7 @@ export class ViewOpener {
   }
 
   private locked<T>(instance: InstanceRecord, { pauses = false }: DiskViewsRequest, open: () => Promise<T>): Promise<T> {
-    return this.runtime.exclusive(instance.id, 'export', () => (pauses ? this.copies.still(undefined, instance, open) : open()));
+    return this.runtime.exclusive(instance.id, 'export', () => (pauses ? this.holds.still(undefined, instance, open) : open()));
   }
 
   /** Reads from a snapshot in the pool, so it needs no lock against a VM that writes to the disk. */
@@ -96,7 +96,7 @@ export class ViewOpener {
     if (instance === undefined || own.length === 0 || (await this.export(instance, own, opened, session))) return opened;
     const clone = (): Promise<void> => this.clone(own, opened, session);
     // Only a paused guest gives several clones the same instant.
-    await (own.length > 1 ? this.copies.still(undefined, instance, clone) : clone());
+    await (own.length > 1 ? this.holds.still(undefined, instance, clone) : clone());
     return opened;
   }
 

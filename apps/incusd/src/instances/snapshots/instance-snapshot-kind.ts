@@ -26,7 +26,7 @@ import type {
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
-import { RunningCopies } from './running-copies.js';
+import { WriterHolds } from './writer-holds.js';
 import { snapshotEvent } from '../listing/snapshot-render.js';
 import { Undo } from '@incus/base/undo.js';
 import { dependentDisks } from '@incus/api/devices/devices.js';
@@ -44,7 +44,7 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
-    @Inject(RunningCopies) private readonly copies: RunningCopies,
+    @Inject(WriterHolds) private readonly holds: WriterHolds,
     @Inject(SavedMemory) private readonly memory: SavedMemory,
     @InstanceVolumeSnapshots private readonly volumes: InstanceVolumeSnapshots,
   ) {}
@@ -169,7 +169,9 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
       if (stateful) return this.memory.copy(instance, signal, copyDisks);
       // No pool takes the snapshots of several volumes at one instant.
       const isAtomic = dependentDisks(instance.devices).length === 0 && (await this.volumes.isAtomic(volume));
-      return isAtomic ? copyDisks() : this.copies.still(caller, instance, copyDisks);
+      if (isAtomic || !this.runtime.isRunning(instance.id) || this.runtime.isFrozen(instance.id)) return copyDisks();
+      const copyFrozen = (): Promise<void> => this.holds.still(caller, instance, copyDisks);
+      return this.volumes.withDraft(volume, signal, () => this.volumes.dependents.withDrafts(instance, signal, copyFrozen));
     });
   }
 

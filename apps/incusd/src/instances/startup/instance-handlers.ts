@@ -14,7 +14,7 @@ import { type SnapshotPlaces, snapshotHandler, snapshotRenameHandler } from '../
 import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { volumeAt } from '../core/root-volume.js';
-import { RunningCopies } from '../snapshots/running-copies.js';
+import { WriterHolds } from '../snapshots/writer-holds.js';
 import { InterruptedUpdates } from './interrupted-updates.js';
 
 export const INSTANCE_RECORDS = [
@@ -39,7 +39,7 @@ export class InstanceHandlers {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(RunningCopies) private readonly copies: RunningCopies,
+    @Inject(WriterHolds) private readonly holds: WriterHolds,
     @Inject(InterruptedUpdates) private readonly updates: InterruptedUpdates,
     @Inject(ExportFiles) private readonly exports: ExportFiles,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
@@ -81,7 +81,7 @@ export class InstanceHandlers {
       'instance-update': { ...restore, undo: (record) => this.updates.end(record).then(() => this.undoRestore(record)) },
       'instance-snapshot': { lock, ...snapshotHandler<'instance-snapshot'>(({ volume }) => this.snapshotsOf(volume)) },
       'instance-snapshot-rename': { lock, ...snapshotRenameHandler<'instance-snapshot-rename'>(({ volume }) => this.snapshotsOf(volume)) },
-      'instance-freeze': { lock, ...reconciling<'instance-freeze'>(async ({ volume }) => this.copies.thaw(this.instanceAt(volume))) },
+      'instance-freeze': { lock, ...reconciling<'instance-freeze'>(async ({ volume }) => this.holds.thaw(this.instanceAt(volume))) },
     };
   }
 

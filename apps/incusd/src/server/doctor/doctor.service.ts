@@ -18,7 +18,8 @@ import { backupProbes } from './backup-probes.js';
 import { containerProbes } from './container-probes.js';
 import { networkProbes } from './network-probes.js';
 import { containerSettingProbes, vmSettingProbes } from './setting-probes.js';
-import { storageProbes } from './storage-probes.js';
+import { poolProbes, storageProbes } from './storage-probes.js';
+import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
 
 const AREAS = ['containers', 'vms', 'networks', 'storage'] as const;
 const NOT_NEEDED = { name: 'witness', status: 'ok', detail: 'Not needed: this member is a witness', advice: '' } as const;
@@ -45,6 +46,7 @@ export class DoctorService {
       runProbes('vms', vmSettingProbes(server)),
       runProbes('networks', networkProbes(this.firewalls)),
       runProbes('storage', storageProbes({ available: namesOf(this.storage.available()), used: namesOf(this.storage.used()) })),
+      runProbes('storage', poolProbes(this.store.readNow((view) => listStoragePools(view, this.thisMember.id)))),
       runProbes('storage', this.store.readNow(listBackupRepositories).length === 0 ? {} : backupProbes(this.settings.paths.sidecar)),
     ]);
     return areas.flat();

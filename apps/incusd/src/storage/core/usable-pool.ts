@@ -28,6 +28,17 @@ export async function copySource(source: UsablePool, from: VolumeRef | SnapshotR
   return path === sourcePath(plain) ? plain : { ...plain, path };
 }
 
+/** Copies a volume ahead where that shortens the snapshot that `work` takes. */
+export async function withDraft(
+  { driver, spec }: UsablePool,
+  from: VolumeRef,
+  signal: AbortSignal,
+  work: () => Promise<void>,
+): Promise<void> {
+  const draft = await driver.snapshots.draft?.(spec, { pool: spec, from }, signal);
+  await work().finally(() => draft?.release());
+}
+
 /** @throws Fault `conflict` if the pool has a volume of this name */
 export async function requireFreeName({ driver, spec }: UsablePool, volume: VolumeRef): Promise<void> {
   if (await driver.volumes.exists(spec, volume)) throw alreadyThere('Volume', spec, driver.volumes.path(spec, volume));

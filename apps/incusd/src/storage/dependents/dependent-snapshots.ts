@@ -24,6 +24,10 @@ import { currentDependents, DependentLocks, type Owner } from './dependent-locks
 import { ChangeRunner } from '../../core/changes/change-runner.js';
 import { LOCK_TIMEOUT_MS } from '../../core/changes/lock-wait.js';
 import type { JournalRecord } from '../../core/changes/records.js';
+import { nested } from '../core/nested.js';
+import { withDraft } from '../core/usable-pool.js';
+import { refOf } from '../core/volume-names.js';
+import { PoolMounts } from '../pools/pool-mounts.js';
 
 /**
  * Gives each snapshot of an instance a snapshot of the same name and time on its dependent volumes. Their rows change in the transaction of
@@ -37,6 +41,7 @@ export class DependentSnapshots {
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(VolumeSnapshotKind) private readonly kind: VolumeSnapshotKind,
     @ForeignObjects private readonly foreign: ForeignObjects,
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
   ) {}
 
   /** Locks the volumes, and gives `work` a journal record for each. @throws Fault `conflict` before `work` if a volume cannot follow */
@@ -53,8 +58,16 @@ export class DependentSnapshots {
     });
   }
 
+  withDrafts(owner: Owner, signal: AbortSignal, work: () => Promise<void>): Promise<void> {
+    return nested(
+      this.locks.of(owner),
+      ({ volume }, inner) => withDraft(this.mounts.usable(volume.pool), refOf(volume), signal, inner),
+      work,
+    );
+  }
+
   async create(owner: Owner, name: string, undo: Undo, signal: AbortSignal): Promise<void> {
-    for (const { volume } of this.locks.of(owner)) await this.createOne(volume, name, undo, signal);
+    for (const { volume } of this.locks.of(owner)) await this.kind.copyHeld(volume, name, undo, signal);
   }
 
   async rename(owner: Owner, name: string, newName: string, undo: Undo): Promise<void> {
@@ -89,17 +102,12 @@ export class DependentSnapshots {
       for (const { volume } of adopted)
         for (const { name, createdAt } of snapshots) {
           if (await this.kind.isOnDisk(volume, name)) continue;
-          const apply = (undo: Undo): Promise<void> => this.createOne(volume, name, undo, new AbortController().signal);
+          const apply = (undo: Undo): Promise<void> => this.kind.copyHeld(volume, name, undo, new AbortController().signal);
           await this.changes.run([
             { records: [snapshotRecord(volume, { name })], apply, rows: (tx) => insertRow(tx, undefined, volume, name, createdAt) },
           ]);
         }
     });
-  }
-
-  private async createOne(volume: StorageVolumeRecord, name: string, undo: Undo, signal: AbortSignal): Promise<void> {
-    await this.kind.copy(undefined, volume, { name, expiresAt: undefined, stateful: false }, signal);
-    undo.add('delete a volume snapshot', () => this.kind.deleteCopy(volume, name));
   }
 
   private async requireFree(volume: StorageVolumeRecord, name: string): Promise<void> {

@@ -43,6 +43,8 @@ export interface InstanceVolumeSnapshots {
   path(volume: InstanceVolume, snapshot: string): Promise<string>;
   /** The copy on disk and the link `containers-snapshots/KEY`. Undoes itself on failure. */
   create(volume: InstanceVolume, snapshot: string, signal: AbortSignal, fill?: Fill): Promise<void>;
+  /** Copies the files ahead where that shortens a {@link create} in `work`. */
+  withDraft(volume: InstanceVolume, signal: AbortSignal, work: () => Promise<void>): Promise<void>;
   /** Whether the instance can keep running during {@link create}. */
   isAtomic(volume: InstanceVolume): Promise<boolean>;
   /** @throws Fault when the new name is taken. */

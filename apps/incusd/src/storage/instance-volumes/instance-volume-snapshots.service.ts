@@ -20,7 +20,7 @@ import { clock } from '../../core/clock.js';
 import { InstanceLinks } from './instance-links.js';
 import type { CopiedVolume, CopyOptions, CopyResult, InstanceVolumeSnapshots } from './instance-volume-snapshots.port.js';
 import type { InstanceVolume } from './instance-volumes.port.js';
-import { copySource } from '../core/usable-pool.js';
+import { copySource, withDraft } from '../core/usable-pool.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { configOf, limitsOf } from './instance-volumes.service.js';
 import { StoreOf } from '../../core/store.port.js';
@@ -91,6 +91,10 @@ export class InstanceVolumeSnapshotsService implements InstanceVolumeSnapshots {
       undo.add('remove the snapshot', () => driver.snapshots.delete(spec, snapshotRef(volume, snapshot)));
       await this.follow(volume);
     });
+  }
+
+  withDraft(volume: InstanceVolume, signal: AbortSignal, work: () => Promise<void>): Promise<void> {
+    return withDraft(this.mounts.usable(volume.pool), refOf(volume), signal, work);
   }
 
   async isAtomic(volume: InstanceVolume): Promise<boolean> {

@@ -15,6 +15,7 @@ import { ChangeRunner } from '../../core/changes/change-runner.js';
 import type { Step } from '../../core/changes/step.js';
 import { type SnapshotDifference, snapshotTime } from './compare-snapshots.js';
 import { type TrustedClock, TrustedClockOf } from '../../core/member/trusted-clock.js';
+import { warningThrough } from '../../core/operations/operation-warnings.js';
 
 /** A snapshot as a request describes it. */
 export interface RequestedSnapshot {
@@ -61,7 +62,7 @@ export class Snapshots {
       this.operations.begin(caller, {
         ...shown(wanted.name),
         description: kind.texts.take,
-        run: (_operation, signal) => this.take(caller, kind, owner, wanted, signal).finally(release),
+        run: (operation, signal) => this.take(warningThrough(operation, caller), kind, owner, wanted, signal).finally(release),
       }),
     );
   }

@@ -47,12 +47,16 @@ import { refuseDependent } from '../core/dependent-rules.js';
 import { knownConfig } from '../core/known-config.js';
 import { ChangeRunner } from '../../core/changes/change-runner.js';
 import { countedSizeStep } from '../core/counted-size.js';
+import { warningThrough } from '../../core/operations/operation-warnings.js';
 
 /** What is copied: a volume, or one of its snapshots. */
 interface Source {
   readonly volume: StorageVolumeRecord;
   readonly snapshot: StorageVolumeSnapshotRecord | undefined;
 }
+
+/** Keeps the source from changing during `copy`. */
+type Still = (copy: () => Promise<void>) => Promise<void>;
 
 /** Everything decided about a copy before anything is done. */
 interface Plan {
@@ -87,9 +91,11 @@ export class VolumeCopyService {
       description: 'Copying storage volume',
       project: caller.project,
       resources: {},
-      run: (_operation, signal) =>
+      run: (operation, signal) =>
         this.locks.runAll([plan.source.volume, plan.target], () =>
-          isRefresh ? this.refresh(caller, plan, signal) : this.carryOut(caller, plan, signal),
+          isRefresh
+            ? this.refresh(warningThrough(operation, caller), plan, signal)
+            : this.carryOut(warningThrough(operation, caller), plan, signal),
         ),
     });
   }
@@ -139,7 +145,8 @@ export class VolumeCopyService {
       await this.insertRows(tx, plan, snapshots);
       tx.emit(volumeEvent(caller, 'storage-volume-created', target, { type: 'custom' }));
     };
-    const apply = (undo: Undo): Promise<void> => this.copyTrees({ source, target, config: plan.config, snapshots }, undo, signal);
+    const still = this.stillFor(caller, source, target, signal);
+    const apply = (undo: Undo): Promise<void> => this.copyTrees({ source, target, config: plan.config, snapshots, still }, undo, signal);
     await this.changes.run([
       { records: [{ kind: 'volume-creation', volume: target }], apply, rows },
       countedSizeStep(this.store, this.mounts.usable(target.pool), { ...target, config: plan.config }),
@@ -153,11 +160,12 @@ export class VolumeCopyService {
       readonly target: OwnVolume;
       readonly config: ConfigMap;
       readonly snapshots: readonly StorageVolumeSnapshotRecord[];
+      readonly still?: Still;
     },
     undo: Undo,
     signal: AbortSignal,
   ): Promise<void> {
-    const { source, target } = what;
+    const { source, target, still = (work) => work() } = what;
     const to = this.mounts.usable(target.pool);
     const from = sourcesOf(this.mounts.usable(source.volume.pool), source.volume, this.mounts.usable(target.pool));
     const ref = refOf(target);
@@ -165,8 +173,10 @@ export class VolumeCopyService {
     const order = { snapshots: what.snapshots.map(({ name }) => name), refresh: false, signal };
     if ((await to.driver.transfers.replicate?.(to.spec, copy, content, order)) === true)
       return undo.add('remove the volume', () => removeWithSnapshots(to, ref));
-    await to.driver.volumes.copy(to.spec, copy, content, signal);
-    undo.add('remove the volume', () => to.driver.volumes.delete(to.spec, ref));
+    await still(async () => {
+      await to.driver.volumes.copy(to.spec, copy, content, signal);
+      undo.add('remove the volume', () => to.driver.volumes.delete(to.spec, ref));
+    });
     for (const { name } of what.snapshots) await this.copySnapshot(to, target, name, await from(name), undo, signal);
   }
 
@@ -209,7 +219,8 @@ export class VolumeCopyService {
       if ((await driver.transfers.replicate?.(spec, specOf(found.volume), await from(source.snapshot?.name), order)) === true) return;
       for (const { name } of missing) await this.copySnapshot(pool, target, name, await from(name), undo, signal);
       undo.add('restore the previous content', () => driver.volumes.undoRestore(spec, refOf(target)));
-      await driver.volumes.replace(spec, refOf(target), await from(source.snapshot?.name), signal);
+      const still = this.stillFor(caller, source, target, signal);
+      await still(async () => driver.volumes.replace(spec, refOf(target), await from(source.snapshot?.name), signal));
     };
     const rows = async (tx: Tx): Promise<void> => {
       for (const snapshot of missing) {
@@ -223,6 +234,10 @@ export class VolumeCopyService {
       countedSizeStep(this.store, pool, found.volume),
     ]);
     await reconcileVolumeSize(this.store, pool, target);
+  }
+
+  private stillFor(caller: Caller, { volume, snapshot }: Source, target: OwnVolume, signal: AbortSignal): Still {
+    return (copy) => (snapshot === undefined ? this.kind.instants.copy({ caller, volume, signal }, target, copy) : copy());
   }
 
   private async copySnapshot(

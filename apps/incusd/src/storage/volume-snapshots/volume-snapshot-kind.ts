@@ -24,6 +24,8 @@ import { snapshotRef, volumeSnapshotEvent } from '../custom-volumes/volume-snaps
 import { refuseDependent, refuseInstanceSnapshot } from '../core/dependent-rules.js';
 import type { CustomVolume, JournalRecord } from '../../core/changes/records.js';
 import type { SnapshotDifference } from '../snapshots/compare-snapshots.js';
+import { Undo } from '@incus/base/undo.js';
+import { VolumeInstants } from '../custom-volumes/volume-instants.js';
 
 export const snapshotRecord = (volume: CustomVolume, { name: snapshot, newName }: Omit<SnapshotChange, 'action'>): JournalRecord =>
   newName === undefined ? { kind: 'volume-snapshot', volume, snapshot } : { kind: 'volume-snapshot-rename', volume, snapshot, newName };
@@ -45,6 +47,7 @@ export class VolumeSnapshotKind implements SnapshotKind<StorageVolumeRecord> {
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(DaemonVolumes) private readonly daemonVolumes: DaemonVolumes,
+    @Inject(VolumeInstants) readonly instants: VolumeInstants,
   ) {}
 
   owner(view: View, id: number): StorageVolumeRecord {
@@ -151,9 +154,16 @@ export class VolumeSnapshotKind implements SnapshotKind<StorageVolumeRecord> {
     return (await driver.snapshots.list(spec, refOf(volume))).includes(name);
   }
 
-  async copy(_caller: Caller | undefined, volume: StorageVolumeRecord, { name }: WantedSnapshot, signal: AbortSignal): Promise<void> {
+  copy(caller: Caller | undefined, volume: StorageVolumeRecord, { name }: WantedSnapshot, signal: AbortSignal): Promise<void> {
+    // A writer may fail to resume after the copy.
+    return Undo.run((undo) => this.instants.snapshot({ caller, volume, signal }, () => this.copyHeld(volume, name, undo, signal)));
+  }
+
+  /** For a caller that holds the writers itself. */
+  async copyHeld(volume: StorageVolumeRecord, name: string, undo: Undo, signal: AbortSignal): Promise<void> {
     const { driver, spec } = this.mounts.usable(volume.pool);
     await driver.snapshots.create(spec, snapshotRef(volume, name), signal);
+    undo.add('delete a volume snapshot', () => this.deleteCopy(volume, name));
   }
 
   async renameCopy(volume: StorageVolumeRecord, name: string, newName: string): Promise<void> {

@@ -20,7 +20,7 @@ import type { InstanceVolume } from '../../../storage/instance-volumes/instance-
 import { StoreOf } from '../../../core/store.port.js';
 import type { DescribedVolume } from '../../../storage/migration/migration-index.js';
 import { IdMaps } from '../../id-maps/id-maps.js';
-import { RunningCopies } from '../../snapshots/running-copies.js';
+import { WriterHolds } from '../../snapshots/writer-holds.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import type { CopySource } from './copy-source.js';
 import type { Arrivals } from '../../../storage/dependents/dependent-arrivals.js';
@@ -47,7 +47,7 @@ export class VolumeCopier {
     @StoreOf private readonly store: Store,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @Inject(IdMaps) private readonly idMaps: IdMaps,
-    @Inject(RunningCopies) private readonly copies: RunningCopies,
+    @Inject(WriterHolds) private readonly holds: WriterHolds,
     @InstanceVolumeSnapshots private readonly volumes: InstanceVolumeSnapshots,
     @Inject(DependentCopies) private readonly dependentCopies: DependentCopies,
   ) {}
@@ -120,7 +120,7 @@ export class VolumeCopier {
     return {
       ownerUid,
       isDiskLater,
-      still: (copy) => (freezes ? this.copies.stillFor(targets, caller, source.instance, copy) : copy()),
+      still: (copy) => (freezes ? this.holds.stillFor(targets, caller, source.instance, copy) : copy()),
       signal,
     };
   }

@@ -16,7 +16,7 @@ import { Migrations } from '../../../storage/migration/migrations.js';
 import { offerVolume } from '../../../storage/migration/negotiation.js';
 import { progressOn } from '../../../storage/migration/transfer-progress.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
-import { RunningCopies } from '../../snapshots/running-copies.js';
+import { WriterHolds } from '../../snapshots/writer-holds.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { LiveMoves } from '../live/live-moves.service.js';
 import { checkLiveAnswer, liveFields } from '../live/live-offer.js';
@@ -40,7 +40,7 @@ export class MigrationSourceService {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SourceOffers) private readonly offers: SourceOffers,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
-    @Inject(RunningCopies) private readonly copies: RunningCopies,
+    @Inject(WriterHolds) private readonly holds: WriterHolds,
     @Inject(LiveMoves) private readonly live: LiveMoves,
     @Inject(ServerHandover) private readonly handover: ServerHandover,
     @Inject(Migrations) private readonly migrations: Migrations,
@@ -142,7 +142,7 @@ export class MigrationSourceService {
         });
       // Files may change during the first pass; the second pass, with the guest frozen, corrects them.
       const mayChange = snapshot !== undefined || options.allowInconsistent || isStream(type.method);
-      await (!mayChange && pass === passes - 1 ? this.copies.still(caller, instance, send) : send());
+      await (!mayChange && pass === passes - 1 ? this.holds.still(caller, instance, send) : send());
     };
     try {
       for (let pass = 0; pass < passes; pass++) await transfer(pass);

@@ -1,26 +1,22 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
-import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { InstanceRuntime } from '../../../instances/core/instance-runtime.js';
 import { InstanceSnapshotKind } from '../../../instances/snapshots/instance-snapshot-kind.js';
-import { RunningCopies } from '../../../instances/snapshots/running-copies.js';
+import { WriterHolds } from '../../../instances/snapshots/writer-holds.js';
 import { VolumeLocks } from '../../../storage/custom-volumes/volume-locks.js';
-import { StoreOf } from '../../../core/store.port.js';
 import { hasDisk, type Subject } from '../core/subjects.js';
 import { LOCK_TIMEOUT_MS } from '../../../core/changes/lock-wait.js';
-import { nested } from '../../../storage/core/nested.js';
+import type { Writers } from '../../../storage/core/volume-writers.port.js';
 
 /** Keeps the files of containers and custom volumes from changing. */
 @Injectable()
 export class SubjectHolds {
   constructor(
-    @StoreOf private readonly store: Store,
     @Inject(InstanceSnapshotKind) private readonly instances: InstanceSnapshotKind,
     @Inject(VolumeLocks) private readonly volumeLocks: VolumeLocks,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
-    @Inject(RunningCopies) private readonly copies: RunningCopies,
+    @Inject(WriterHolds) private readonly holds: WriterHolds,
   ) {}
 
   /**
@@ -36,17 +32,9 @@ export class SubjectHolds {
   }
 
   /** The running instances that can write to the subject. Those of other members cannot be frozen from here. */
-  writers(subject: Subject): { readonly here: InstanceRecord[]; readonly areElsewhere: boolean } {
+  writers(subject: Subject): Writers {
     if (subject.kind === 'instance') return { here: this.runtime.isRunning(subject.id) ? [subject.instance] : [], areElsewhere: false };
-    const { volume } = subject;
-    const attached = this.store
-      .readNow((view) => attachmentsOf(view, volume))
-      .filter(({ instance }) => (volume.nodeId ?? instance.nodeId) === instance.nodeId);
-    const here = attached.filter(({ instance }) => this.runtime.isRunning(instance.id)).map(({ instance }) => instance);
-    return {
-      here: [...new Map(here.map((instance) => [instance.id, instance])).values()].sort((a, b) => a.id - b.id),
-      areElsewhere: volume.nodeId === undefined && attached.some((one) => isOfRunning(one) && !this.runtime.isRunning(one.instance.id)),
-    };
+    return this.holds.writersOf(subject.volume);
   }
 
   /** Runs `work` with the writers of the subjects frozen. Must be called inside {@link locked}. */
@@ -56,15 +44,8 @@ export class SubjectHolds {
     work: () => Promise<T>,
     others: readonly InstanceRecord[],
   ): Promise<T> {
-    const writers = new Map(
-      [...subjects.flatMap((subject) => this.writers(subject).here), ...others].map((instance) => [instance.id, instance]),
-    );
-    const isLocked = ({ id }: InstanceRecord): boolean => subjects.some((one) => one.kind === 'instance' && one.id === id);
-    const freeze = (instance: InstanceRecord, inner: () => Promise<T>): Promise<T> =>
-      isLocked(instance)
-        ? this.copies.still(caller, instance, inner)
-        : // With a limit on the wait: an instance may be waiting for the volume's lock.
-          this.runtime.exclusiveSoon(instance.id, 'snapshot', () => this.copies.still(caller, instance, inner));
-    return nested([...writers.values()], freeze, work);
+    const writers = [...subjects.flatMap((subject) => this.writers(subject).here), ...others];
+    const locked = subjects.filter(({ kind }) => kind === 'instance').map(({ id }) => id);
+    return this.holds.frozen({ caller, writers, locked }, work);
   }
 }

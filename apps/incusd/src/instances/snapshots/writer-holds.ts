@@ -8,19 +8,53 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { ChangeRunner } from '../../core/changes/change-runner.js';
 import { type Disk, onStall } from '../../core/stalls.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
+import type { Store } from '@incus/db/store/store.js';
+import { LOCK_TIMEOUT_MS } from '../../core/changes/lock-wait.js';
+import { StoreOf } from '../../core/store.port.js';
+import { nested } from '../../storage/core/nested.js';
+import type { Hold, VolumeWriters, Writers } from '../../storage/core/volume-writers.port.js';
 
-/** Freezes an instance while its files are copied. */
+const inLockOrder = (instances: readonly InstanceRecord[]): InstanceRecord[] =>
+  [...new Map(instances.map((instance) => [instance.id, instance])).values()].sort((a, b) => a.id - b.id);
+
+/** Freezes the instances that write to files while these are copied (decision 100). */
 @Injectable()
-export class RunningCopies {
+export class WriterHolds implements VolumeWriters {
   /** By the ID of each guest that is frozen here: resumes it, once. */
   private readonly releases = new Map<number, () => Promise<void>>();
 
   constructor(
+    @StoreOf private readonly store: Store,
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @EventHubOf private readonly events: EventHub,
   ) {}
+
+  writersOf(volume: StorageVolumeRecord): Writers {
+    const attached = this.store
+      .readNow((view) => attachmentsOf(view, volume))
+      .filter(({ instance }) => (volume.nodeId ?? instance.nodeId) === instance.nodeId)
+      .filter(({ instance, device }) => !isTrue(instance.expandedDevices[device]?.['readonly']));
+    return {
+      here: inLockOrder(attached.map(({ instance }) => instance).filter(({ id }) => this.runtime.isRunning(id))),
+      areElsewhere: volume.nodeId === undefined && attached.some((one) => isOfRunning(one) && !this.runtime.isRunning(one.instance.id)),
+    };
+  }
+
+  frozen<T>({ caller, writers, locked = [], timeoutMs = LOCK_TIMEOUT_MS, targets = [] }: Hold, work: () => Promise<T>): Promise<T> {
+    const all = inLockOrder(writers);
+    const freezeAll = (): Promise<T> => nested(all, (instance, inner) => this.stillFor(targets, caller, instance, inner), work);
+    // All locks come first, so that no guest is frozen while a different one is busy.
+    return nested(
+      all.filter(({ id }) => !locked.includes(id)),
+      ({ id }, inner) => this.runtime.exclusive(id, 'snapshot', inner, { timeoutMs }),
+      freezeAll,
+    );
+  }
 
   /**
    * Runs `copy` with the guest frozen, unless it is stopped or already frozen. Must be called while holding the instance's lock. After a

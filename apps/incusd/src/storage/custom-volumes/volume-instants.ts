@@ -1,0 +1,75 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { invariant } from '@incus/base/invariant.js';
+import { quote } from '@incus/api/values/go-text.js';
+import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import type { Caller } from '../../core/access/caller.js';
+import type { Disk } from '../../core/stalls.js';
+import { capabilitiesOf, copySource, withDraft } from '../core/usable-pool.js';
+import { refOf } from '../core/volume-names.js';
+import type { VolumeWriters } from '../core/volume-writers.port.js';
+import { PoolMounts } from '../pools/pool-mounts.js';
+
+/** A writer may be starting, stopping or taking a snapshot of its own. */
+const WRITER_WAIT_MS = 60_000;
+
+interface Reading {
+  readonly caller: Caller | undefined;
+  readonly volume: StorageVolumeRecord;
+  readonly signal: AbortSignal;
+}
+
+/** Reads a custom volume at one instant where its pool cannot. Call it while holding the volume's lock, and no lock of an instance. */
+@Injectable()
+export class VolumeInstants {
+  private connected: VolumeWriters | undefined;
+
+  constructor(@Inject(PoolMounts) private readonly mounts: PoolMounts) {}
+
+  /** The instances feature depends on this one, so it cannot be injected. */
+  connect(writers: VolumeWriters): void {
+    this.connected = writers;
+  }
+
+  snapshot(reading: Reading, take: () => Promise<void>): Promise<void> {
+    const { volume, signal } = reading;
+    if (!this.mayTear(volume)) return take();
+    return withDraft(this.mounts.usable(volume.pool), refOf(volume), signal, () => this.frozen(reading, [], take));
+  }
+
+  /** Without a draft the writers would be frozen for the whole copy, so it only warns then. */
+  async copy(reading: Reading, target: Disk & { readonly pool: string }, copy: () => Promise<void>): Promise<void> {
+    const { caller, volume, signal } = reading;
+    if (!this.mayTear(volume)) return copy();
+    const to = this.mounts.usable(target.pool);
+    const source = await copySource(this.mounts.usable(volume.pool), refOf(volume), to);
+    const draft = await to.driver.snapshots.draft?.(to.spec, source, signal);
+    if (draft !== undefined) return this.frozen(reading, [target], copy).finally(() => draft.release());
+    this.warnIfWritten(caller, volume);
+    return copy();
+  }
+
+  /** For a reader that freezes nothing. It needs no lock. */
+  warnIfWritten(caller: Caller | undefined, volume: StorageVolumeRecord): void {
+    if (this.mayTear(volume))
+      caller?.warn?.(
+        `Volume ${quote(volume.name)} is read while it is in use, which can damage a database in the result. Use a snapshot of it`,
+      );
+  }
+
+  private get writers(): VolumeWriters {
+    invariant(this.connected !== undefined, 'the instances feature is connected');
+    return this.connected;
+  }
+
+  private mayTear(volume: StorageVolumeRecord): boolean {
+    if (volume.contentType === 'iso' || !capabilitiesOf(this.mounts.usable(volume.pool)).copiesSnapshots) return false;
+    const { here, areElsewhere } = this.writers.writersOf(volume);
+    return here.length > 0 || areElsewhere;
+  }
+
+  private frozen({ caller, volume }: Reading, targets: readonly Disk[], work: () => Promise<void>): Promise<void> {
+    const { here, areElsewhere } = this.writers.writersOf(volume);
+    if (areElsewhere) caller?.warn?.(`Instances of other members use volume ${quote(volume.name)}, and were not frozen while it was read`);
+    return this.writers.frozen({ caller, writers: here, timeoutMs: WRITER_WAIT_MS, targets }, work);
+  }
+}
