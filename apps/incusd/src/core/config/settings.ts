@@ -24,6 +24,8 @@ export interface Paths {
   readonly devices: string;
   /** The records of changed blocks, for backups and replication. */
   readonly diskChanges: string;
+  /** Copies of host paths, for the rollbacks of stacks. */
+  readonly stackData: string;
   /** Where device files of the host are, and come and go. */
   readonly hostDevices: string;
   /** Below which `/sys`, `/dev` and `/run/udev` say what hardware there is to pass to instances; empty for the real ones. */
@@ -122,6 +124,7 @@ export function readSettings(flags: Flags, environment: Readonly<Record<string, 
       networks: join(dir, 'networks'),
       devices: join(dir, 'devices'),
       diskChanges: join(dir, 'disk-changes'),
+      stackData: join(dir, 'stack-data'),
       hostDevices: resolve(environment['INCUS_DEVMONITOR_DIR'] || '/dev'),
       hardware: isFake ? join(dir, 'hardware') : '',
       guestApi: join(dir, 'guestapi'),

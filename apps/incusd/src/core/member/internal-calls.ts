@@ -14,6 +14,7 @@ import type { Discrepancy } from '@incus/api/server/verification.js';
 import type { HostPort } from './host-port.js';
 import type { MemberFacts } from './member-facts.js';
 import { PlannedTrafficSchema } from './planned-traffic.js';
+import { CheckpointTaskSchema } from './checkpoint-task.js';
 
 /** How far a member's log is. */
 export interface Position {
@@ -168,6 +169,13 @@ export const INTERNAL_CALLS = {
     request: PlannedTrafficSchema,
     reply: json<readonly string[]>(),
     isRepeatable: true,
+  },
+  checkpointTask: {
+    method: 'POST',
+    path: '/internal/cluster/checkpoint-task',
+    request: CheckpointTaskSchema,
+    reply: json<{ readonly result?: unknown }>(),
+    isRepeatable: false,
   },
   hostPorts: { method: 'GET', path: '/internal/cluster/host-ports', reply: json<readonly HostPort[]>(), isRepeatable: true },
   supportFiles: { method: 'GET', path: '/internal/cluster/support-files', reply: json<SupportFiles>(), isRepeatable: true },

@@ -306,6 +306,8 @@ export const NEWER_FEATURES = {
   announcedRestarts: 25,
   // Release 0.3.0 ignores `dry_run` of a restore in place, and backs up no stack as a whole.
   stackBackups: 25,
+  // Release 0.3.0 would roll a stack back without its host paths.
+  checkpointTasks: 25,
   // The table `workflows`. Release 0.3.0 ignores `restart` of a restore in place.
   workflows: 25,
   // The table `stack_revisions`.
@@ -322,6 +324,7 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   acmeOrder: 22,
   awaitRelease: 23,
   blockedTraffic: 25,
+  checkpointTask: 25,
   claimMember: 22,
   clock: 24,
   compareDisk: 21,

@@ -100,7 +100,9 @@ export class ApplyWorkflow {
     const { post, facts } = order;
     const volumes = this.store.readNow((view) => volumesOfStack(view, run.caller.project, post.set));
     const first = await this.planner.pullAndPlan(run, post, facts);
-    const scope = isStack(post.set) ? this.store.readNow((view) => updateScope(view, run.caller, post.set, first.plan)) : undefined;
+    const scope = isStack(post.set)
+      ? this.store.readNow((view) => updateScope(view, run.caller, post.set, first.plan, first.objects))
+      : undefined;
     const hasCheckpoint = scope !== undefined && scope.obstacle === undefined;
     const planned = hasCheckpoint ? await this.planner.plan(run, post, { ...facts, pulled: first.pulled, hasCheckpoint }) : first;
     const before = held.record.written;

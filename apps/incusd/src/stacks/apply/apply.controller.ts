@@ -11,6 +11,8 @@ import { ApplyPlanner } from './apply-planner.js';
 import { isStack } from '../../projects/sets/set-objects.js';
 import { Applier } from './applier.js';
 import { updateScope } from './updates/update-scope.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { poolNotes } from './pool-notes.js';
 
 @Controller('1.0')
 export class ApplyController {
@@ -19,14 +21,17 @@ export class ApplyController {
     @Inject(ApplyPlanner) private readonly planner: ApplyPlanner,
     @Inject(Applier) private readonly applier: Applier,
     @PeersOf private readonly peers: Peers,
+    @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
   @Post('x-plans/apply')
   async plan(@CallerOf caller: Caller, @Json(ApplyPostSchema) post: ApplyPost): Promise<Reply> {
-    const { plan } = await this.planner.plan(caller, post, { isShown: true });
+    const { plan, objects } = await this.planner.plan(caller, post, { isShown: true });
     // A client that does not merge sends the requests itself, and gets no rollback.
-    const scope = post.merge && isStack(post.set) ? this.store.readNow((view) => updateScope(view, caller, post.set, plan)) : undefined;
-    return sync({ ...plan, notes: [...plan.notes, ...(scope?.notes ?? [])] });
+    const scope =
+      post.merge && isStack(post.set) ? this.store.readNow((view) => updateScope(view, caller, post.set, plan, objects)) : undefined;
+    const ofPools = isStack(post.set) ? this.store.readNow((view) => poolNotes(view, this.thisMember.id, plan, objects)) : [];
+    return sync({ ...plan, notes: [...plan.notes, ...ofPools, ...(scope?.notes ?? [])] });
   }
 
   @Post('x-apply')

@@ -22,10 +22,16 @@ import { RunPlanner } from './run-planner.js';
 import { SetRecords } from './set-records.js';
 import { SetWorkflows } from './run/set-workflows.js';
 import { ApplyWorkflow } from './apply-workflow.js';
+import { MemberCheckpointsController } from './member-checkpoints.controller.js';
+import { CheckpointInstant } from './updates/checkpoint-instant.js';
+import { CheckpointTasks } from './updates/checkpoint-tasks.js';
+import { HostPathCopies } from './updates/host-path-copies.js';
+import { MemberCheckpoints } from './updates/member-checkpoints.js';
+import { RollbackStops } from './updates/rollback-stops.js';
 
 @Module({
   imports: [ImagesModule, InstancesModule, NetworksModule, ProjectsModule, StorageModule],
-  controllers: [ApplyController, PlannedTrafficController],
+  controllers: [ApplyController, MemberCheckpointsController, PlannedTrafficController],
   providers: [
     ApplyPlanner,
     InstanceImages,
@@ -37,6 +43,11 @@ import { ApplyWorkflow } from './apply-workflow.js';
     ImageVolumes,
     Applier,
     ApplyWorkflow,
+    CheckpointInstant,
+    CheckpointTasks,
+    HostPathCopies,
+    MemberCheckpoints,
+    RollbackStops,
     RunPlanner,
     SetRecords,
     SetWorkflows,

@@ -25,6 +25,13 @@ export interface Kept extends ApplyName {
   readonly id: number;
 }
 
+export interface KeptPath {
+  /** As its disk names it. */
+  readonly source: string;
+  /** Without symbolic links. */
+  readonly path: string;
+}
+
 /** The state of a stack before an update. */
 export interface Checkpoint {
   /** Each of `volumes` and `changed` has a snapshot of this name. */
@@ -38,7 +45,16 @@ export interface Checkpoint {
   readonly addedVolumes: readonly ApplyName[];
   /** Names of the instances that ran. */
   readonly running: readonly string[];
-  /** Of the stack's files. Release 0.3.0 stored none. */
+  /** Names of the instances that were stopped for it. Release 0.3.0 stored none of the optional fields. */
+  readonly stopped?: readonly string[];
+  /** The ID of the member that had the services, and has the copies of `hostPaths`. */
+  readonly member?: number;
+  readonly hostPaths?: readonly KeptPath[];
+  /** By the clock of that member. */
+  readonly instantMs?: number | undefined;
+  /** The IDs of volumes, and the paths, that the rollback under way does not restore. */
+  readonly spared?: readonly (number | string)[];
+  /** Of the stack's files. */
   readonly revision?: number;
   readonly written: Readonly<Record<string, Written>>;
 }

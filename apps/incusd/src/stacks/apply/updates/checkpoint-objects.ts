@@ -30,6 +30,8 @@ export const servicesIn = (store: Store, { record: { project, name, written } }:
 export const observe = (run: Run, services: readonly Service[]): Promise<Observed[]> =>
   Promise.all(services.map(async (one) => ({ ...one, state: await stateOf(run, one.object) })));
 
+export const isRunning = ({ state }: Observed): boolean => ['Running', 'Ready'].includes(state.status);
+
 /** A run-once service is not meant to stay up. */
 export const isUp = ({ object, instance, state }: Observed): boolean =>
   object.state !== 'once' && (state.status !== 'Stopped' || isBetweenRestarts(instance.config));

@@ -1,4 +1,4 @@
-import { Injectable } from '@nestjs/common';
+import { Inject, Injectable } from '@nestjs/common';
 import { conflict, messageOf } from '@incus/base/fault.js';
 import { applyTitle } from '@incus/api/server/apply.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
@@ -9,24 +9,35 @@ import { hasStatus } from '@incus/client/api-error.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { objectUrl } from '../../../projects/sets/object-names.js';
 import type { SetObject } from '../../../projects/sets/set-objects.js';
-import { startSteps, stopStep } from '../kinds/instance-steps.js';
+import { startSteps } from '../kinds/instance-steps.js';
 import type { HeldSet } from '../../../projects/sets/held-set.js';
 import type { Run } from '../../../projects/sets/stack-operations.js';
-import { deleteSnapshots, isUp, objectsIn, observe, present, servicesIn, snapshotName } from './checkpoint-objects.js';
+import { isUp, objectsIn, observe, present, servicesIn, snapshotName } from './checkpoint-objects.js';
 import { deleteSnapshot, forAll, rename, requireSnapshot, restoreSnapshot, takeSnapshot } from './checkpoint-requests.js';
 import type { Service } from '../../../projects/sets/stack-services.js';
 import { hasOtherUsers } from './update-scope.js';
 import { restoreSource } from './stack-history.js';
+import type { Mount } from '../../../projects/sets/workloads.js';
+import { CheckpointTasks } from './checkpoint-tasks.js';
+import { copiedPaths, hostPathObstacle, writableMounts } from './covered-mounts.js';
+import { rollbackReport } from './rollback-report.js';
+import { RollbackStops } from './rollback-stops.js';
 
 export interface RescueState {
   /** The snapshots that keep what the rollback discards. */
   readonly rescue?: string;
+  /** The directory that keeps it of host paths. */
+  readonly rescueDirectory?: string;
 }
 
 /** Brings a stack back to a checkpoint. Each part can be repeated after a crash. */
 @Injectable()
 export class StackRollback {
-  constructor(@StoreOf private readonly store: Store) {}
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(CheckpointTasks) private readonly tasks: CheckpointTasks,
+    @Inject(RollbackStops) private readonly stops: RollbackStops,
+  ) {}
 
   /**
    * @param savesRoots The changed services have run for a while, so their root disks are kept too.
@@ -50,6 +61,9 @@ export class StackRollback {
         throw new Error(`Cannot read snapshot ${snapshot} of ${applyTitle(one)}: ${messageOf(error)}`, { cause: error });
       }),
     );
+    const paths = services.some(({ instance }) => instance.nodeId === given.member) ? copiedPaths(given) : [];
+    if (paths.length > 0 && earlier === undefined) await this.tasks.run('checkRestore', held, given);
+    const mounts = this.mountsIn(held);
     run.progress('Rolling back');
     // Services that a later run has added or started run on.
     const later = services.filter((one) => isUp(one) && !changed.some(({ id }) => id === one.instance.id)).map(({ object }) => object.name);
@@ -57,10 +71,12 @@ export class StackRollback {
     const last = held.record.checkpoints.last?.snapshot === snapshot ? undefined : held.record.checkpoints.last;
     // From here on the stack is neither version, which a crash must not hide.
     await held.update({ checkpoints: { last, open: { ...checkpoint, phase: 'taken' } } });
-    for (const { object, instance } of services.toReversed()) await run.finalSteps.take(stopStep(object, instance));
-    const name = earlier ?? (await this.rescue(run, held, saved));
+    const spared = await this.stops.stop(run, held, checkpoint, services);
+    const restoredPaths = paths.filter((path) => !spared.includes(path));
+    const name = earlier ?? (await this.rescue(run, held, checkpoint, saved, paths));
     for (const { object } of added) await run.finalSteps.take({ type: 'send', method: 'DELETE', url: objectUrl(object) });
-    await forAll([...volumes, ...changed], (one) => restoreSnapshot(run, one, snapshot));
+    await forAll([...volumes.filter(({ id }) => !spared.includes(id)), ...changed], (one) => restoreSnapshot(run, one, snapshot));
+    if (restoredPaths.length > 0) await this.tasks.run('restore', held, checkpoint, { paths: restoredPaths });
     await this.setAside(run, held, checkpoint, name);
     await restoreSource(run, held, checkpoint.revision);
     await held.update({
@@ -68,14 +84,21 @@ export class StackRollback {
       checkpoints: { last, open: { ...checkpoint, phase: 'restored' } },
     });
     await this.finish(run, held, checkpoint);
-    const kept = saved.length === 0 ? '' : ` What was written since is in the snapshots ${name}.`;
-    return `The stack is back as it was at ${checkpoint.createdAt}.${kept}`;
+    const { rescueDirectory } = held.workflow.state;
+    const rescues = [...(saved.length === 0 ? [] : [`the snapshots ${name}`]), ...(rescueDirectory === undefined ? [] : [rescueDirectory])];
+    return rollbackReport(checkpoint, { mounts: [...mounts, ...this.mountsIn(held)], spared, rescues });
   }
 
-  /** What follows the restores. A service that fails to start does not keep the others down. */
+  /** What follows the restores. */
   async finish(run: Run, held: HeldSet, checkpoint: Checkpoint): Promise<void> {
-    const { running } = checkpoint;
     await held.holdMembers({ pausesRestarts: false });
+    await this.start(run, held, checkpoint.running);
+    await this.tasks.discard(run, held, checkpoint);
+    await held.update({ checkpoints: { last: held.record.checkpoints.last } });
+  }
+
+  /** A service that fails to start does not keep the others down. */
+  async start(run: Run, held: HeldSet, running: readonly string[]): Promise<void> {
     for (const { object } of servicesIn(this.store, held).filter((one) => running.includes(one.object.name)))
       for (const step of startSteps({ ...object, depends_on: object.depends_on.filter((name) => running.includes(name)) }))
         await run.finalSteps.take(step).catch((error: unknown) => {
@@ -83,20 +106,33 @@ export class StackRollback {
           if (hasStatus(error, 503)) throw error;
           run.note(`After the rollback, ${object.name} has a problem: ${messageOf(error)}`);
         });
-    await deleteSnapshots(this.store, run, held, checkpoint);
-    await held.update({ checkpoints: { last: held.record.checkpoints.last } });
+  }
+
+  private mountsIn(held: HeldSet): Mount[] {
+    const instances = servicesIn(this.store, held).map(({ instance }) => instance);
+    return this.store.readNow((view) => writableMounts(view, instances));
   }
 
   /** Takes all snapshots or none, so that failed attempts do not fill the pool. @returns Their name */
-  private async rescue(run: Run, held: HeldSet<RescueState>, objects: readonly SetObject[]): Promise<string> {
+  private async rescue(
+    run: Run,
+    held: HeldSet<RescueState>,
+    checkpoint: Checkpoint,
+    objects: readonly SetObject[],
+    paths: readonly string[],
+  ): Promise<string> {
     const name = snapshotName('rolled-back', run);
+    const copies = { ...checkpoint, snapshot: name };
+    let rescueDirectory: string | undefined;
     try {
       await forAll(objects, (one) => takeSnapshot(run, one, name));
+      if (paths.length > 0) rescueDirectory = await this.tasks.run('rescue', held, copies);
     } catch (error) {
       await Promise.allSettled(objects.map((one) => deleteSnapshot(run, one, name)));
+      if (paths.length > 0) await this.tasks.cleanUp('remove', run, held, copies);
       throw error;
     }
-    await held.workflow.save({ rescue: name });
+    await held.workflow.save({ rescue: name, rescueDirectory });
     return name;
   }
 
@@ -130,6 +166,10 @@ export class StackRollback {
     this.store.readNow((view) => {
       const shared = volumes.find((one) => hasOtherUsers(view, one, instances));
       if (shared !== undefined) throw conflict(`Cannot roll back: ${applyTitle(shared)} is now used outside the stack. Detach it there`);
+      for (const { source } of checkpoint.hostPaths ?? []) {
+        const obstacle = hostPathObstacle(view, instances, source);
+        if (obstacle !== undefined) throw conflict(`Cannot roll back host path ${source}: ${obstacle} now`);
+      }
       if (saved[0] !== undefined) requireSnapshotsAllowed(view, saved[0].project, saved.length);
     });
   }

@@ -10,10 +10,12 @@ import { nameOf, objectUrl } from '../../../projects/sets/object-names.js';
 import { completionStep, trialStep } from '../kinds/instance-steps.js';
 import type { HeldSet } from '../../../projects/sets/held-set.js';
 import type { Run } from '../../../projects/sets/stack-operations.js';
-import { deleteSnapshots, isRecent, isUp, observe, servicesIn, snapshotName } from './checkpoint-objects.js';
-import { forAll, freeze, takeSnapshot, thaw } from './checkpoint-requests.js';
+import { isRecent, isRunning, isUp, observe, servicesIn, snapshotName } from './checkpoint-objects.js';
+import { forAll, thaw } from './checkpoint-requests.js';
 import { type RescueState, StackRollback } from './stack-rollback.js';
 import type { UpdateScope } from './update-scope.js';
+import { CheckpointInstant } from './checkpoint-instant.js';
+import { CheckpointTasks } from './checkpoint-tasks.js';
 
 export interface UpdateState extends RescueState {
   /** Tells its checkpoint from that of an earlier update, which was interrupted. */
@@ -36,6 +38,8 @@ export class StackUpdates {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(StackRollback) private readonly rollback: StackRollback,
+    @Inject(CheckpointInstant) private readonly instant: CheckpointInstant,
+    @Inject(CheckpointTasks) private readonly tasks: CheckpointTasks,
   ) {}
 
   /** Makes the changes that a rollback can take back, and waits until the services work. @param working See {@link takeCheckpoint}. */
@@ -79,7 +83,13 @@ export class StackUpdates {
       servicesIn(this.store, held).filter(({ object }) => open.running.includes(object.name)),
       ({ object }) => thaw(run, object),
     );
-    await deleteSnapshots(this.store, run, held, open);
+    await this.rollback.start(
+      run,
+      held,
+      open.running.filter((name) => open.stopped?.includes(name)),
+    );
+    await this.tasks.cleanUp('release', run, held, open);
+    await this.tasks.discard(run, held, open);
     await held.update({ checkpoints: { last } });
   }
 
@@ -92,7 +102,7 @@ export class StackUpdates {
     const kept = isOutdated ? undefined : (open ?? last);
     if (open === undefined && kept === last) return;
     await held.update({ checkpoints: { last: kept } });
-    for (const one of [open, last]) if (one !== undefined && one !== kept) await deleteSnapshots(this.store, run, held, one);
+    for (const one of [open, last]) if (one !== undefined && one !== kept) await this.tasks.discard(run, held, one);
   }
 
   /** @returns The names of the services that work. */
@@ -116,23 +126,13 @@ export class StackUpdates {
       revision: this.store.readNow((view) => latestRevisionOf(view, held.record.id)),
     };
     await held.workflow.save({ snapshot: checkpoint.snapshot });
-    const { last } = held.record.checkpoints;
-    await held.update({ checkpoints: { last, open: { ...checkpoint, phase: 'taking' } } });
     run.progress('Taking snapshots');
     try {
-      await forAll(scope.changed, (one) => takeSnapshot(run, one, checkpoint.snapshot));
-      // The snapshot of a single volume would be no instant either on a pool that copies it.
-      const paused = scope.volumes.length === 0 ? [] : services.filter(({ state }) => ['Running', 'Ready'].includes(state.status));
-      try {
-        await forAll(paused, ({ object }) => freeze(run, object));
-        await forAll(scope.volumes, (one) => takeSnapshot(run, one, checkpoint.snapshot));
-      } finally {
-        await forAll(paused, ({ object }) => thaw(run, object));
-      }
+      await this.instant.take(run, held, checkpoint, { plan, objects, services, hostPaths: scope.hostPaths });
     } catch (error) {
       throw new Error(`Nothing was changed. Failed to take the snapshots before the update: ${messageOf(error)}`, { cause: error });
     }
-    const working = up.filter(({ state }) => ['Running', 'Ready'].includes(state.status) && state.x_health?.status !== 'unhealthy');
+    const working = up.filter((one) => isRunning(one) && one.state.x_health?.status !== 'unhealthy');
     return working.map(({ object }) => object.name);
   }
 

@@ -1,7 +1,6 @@
 /** What the rollback of an update covers. */
 import { Fault } from '@incus/base/fault.js';
-import type { ApplyChange, ApplyMessage, ApplyPlan } from '@incus/api/server/apply.js';
-import { isTrue } from '@incus/api/values/go-text.js';
+import type { ApplyChange, ApplyMessage, ApplyObject, ApplyPlan } from '@incus/api/server/apply.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import { findNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
@@ -10,15 +9,18 @@ import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume
 import { customVolumeUsers, type VolumeUser } from '@incus/db/repositories/storage/volume-users.js';
 import type { View } from '@incus/db/store/store.js';
 import type { Caller } from '../../../core/access/caller.js';
-import { devicesOfType } from '../../../instances/core/device-selectors.js';
 import { markPrefix, nameOf, objectUrl } from '../../../projects/sets/object-names.js';
 import { mayRequest } from '../../../projects/sets/request-rights.js';
 import { objectsOfSets, type SetObject } from '../../../projects/sets/set-objects.js';
+import type { Mount } from '../../../projects/sets/workloads.js';
+import { hostPathChoices, mountTitle, sourceOf, writableMounts } from './covered-mounts.js';
+import { CHECKPOINT_KEY, isStoppedBy, savesAtStop } from './stopped-services.js';
 
 export interface UpdateScope {
   readonly volumes: readonly Kept[];
   /** The services that the plan changes. */
   readonly changed: readonly Kept[];
+  readonly hostPaths: readonly string[];
   /** Why there is no checkpoint. */
   readonly obstacle: string | undefined;
   /** For the plan. */
@@ -32,7 +34,14 @@ const startsNewVersion = ({ restarts, steps, differences }: ApplyChange): boolea
   restarts || (steps.some(({ type }) => type === 'start') && differences.some(({ field }) => field !== 'state'));
 
 /** @returns Undefined if the plan updates or replaces no service of the stack. */
-export function updateScope(view: View, caller: Caller, set: string, { changes, prepare = [] }: ApplyPlan): UpdateScope | undefined {
+export function updateScope(
+  view: View,
+  caller: Caller,
+  set: string,
+  plan: ApplyPlan,
+  objects: readonly ApplyObject[],
+): UpdateScope | undefined {
+  const { changes, prepare = [] } = plan;
   const all = objectsOfSets(view, markPrefix(caller.project, set), ['volume', 'instance']);
   const own = all.filter((one) => mayRequest(view, caller, 'GET', one));
   const isOf = (change: ApplyChange, one: SetObject): boolean => objectUrl(change) === objectUrl(one);
@@ -46,15 +55,27 @@ export function updateScope(view: View, caller: Caller, set: string, { changes, 
   const first = updates.find(startsNewVersion) ?? updates.find(givesUpPort) ?? (ofServices('delete') && ofServices('create'));
   if (first === undefined) return undefined;
   const services = own.flatMap((one) => (one.kind === 'instance' ? (findInstanceById(view, one.id) ?? []) : []));
-  const isWritten = (one: SetObject): boolean => services.flatMap(writableDisks).some((disk) => isOn(disk, one));
+  const mounts = writableMounts(view, services);
+  const isWritten = (one: SetObject): boolean => mounts.some(({ volume }) => volume?.id === one.id);
   const volumes = own.filter((one) => one.kind === 'volume' && isWritten(one) && !hasOtherUsers(view, one, services)).map(keptOf);
   const changed = own.filter((one) => updates.some((change) => isOf(change, one))).map(keptOf);
   const obstacle = obstacleTo(view, caller, [...volumes, ...changed]);
+  const choices = hostPathChoices(view, services, objects);
+  const hostPaths = [...choices.keys()].filter((source) => choices.get(source) === undefined);
+  const notesOf = (service: InstanceRecord): ApplyMessage[] => {
+    const written = mounts.filter(({ instance }) => instance === service);
+    const gaps = written.flatMap((mount) => gapOf(mount, volumes, choices) ?? []);
+    const messages = gaps.length === 0 ? [] : [`A rollback does not cover ${gaps.join('; ')}`];
+    const restartsAnyway = updates.some(({ name, restarts }) => restarts && name === service.name) || isStoppedBy(plan, service);
+    if (gaps.length < written.length && !restartsAnyway && savesAtStop(service, objects))
+      messages.push(`It restarts before the update, to save its data for a rollback. ${CHECKPOINT_KEY}=freeze prevents that`);
+    return messages.map((message) => ({ kind: 'instance', name: service.name, project: service.project, pool: '', location: '', message }));
+  };
   const notes =
     obstacle === undefined
-      ? services.flatMap((service) => uncovered(service, volumes))
+      ? services.flatMap(notesOf)
       : [{ ...nameOf(first), message: `If the update fails, the data of the stack does not come back: ${obstacle}` }];
-  return { volumes, changed, obstacle, notes };
+  return { volumes, changed, hostPaths, obstacle, notes };
 }
 
 /** A restore would take the data of other instances back too. */
@@ -67,21 +88,12 @@ export function hasOtherUsers(view: View, { stored }: SetObject, services: reado
   return volume !== undefined && !customVolumeUsers(view, volume).every(isService);
 }
 
-const writableDisks = ({ expandedDevices }: InstanceRecord) =>
-  devicesOfType(expandedDevices, 'disk').flatMap(([, { pool = '', source = '', readonly }]) =>
-    (pool !== '' && source !== '') || source.startsWith('/') ? (isTrue(readonly) ? [] : [{ pool, source }]) : [],
-  );
-
-const isOn = (disk: { readonly pool: string; readonly source: string }, volume: Pick<Kept, 'pool' | 'name'>): boolean =>
-  disk.pool === volume.pool && disk.source.split('/')[0] === volume.name;
-
-function uncovered(service: InstanceRecord, volumes: readonly Kept[]): ApplyMessage[] {
-  const disks = writableDisks(service).filter((disk) => !volumes.some((volume) => isOn(disk, volume)));
-  const names = disks.map(({ pool, source }) =>
-    pool === '' ? `host path ${source}` : `volume ${pool}/${source}, which others use or own`,
-  );
-  const message = `A rollback does not cover ${names.join('; ')}`;
-  return names.length === 0 ? [] : [{ kind: 'instance', name: service.name, project: service.project, pool: '', location: '', message }];
+/** @returns Undefined for a mount that a rollback covers. */
+function gapOf(mount: Mount, volumes: readonly Kept[], choices: ReadonlyMap<string, string | undefined>): string | undefined {
+  const { volume, disk } = mount;
+  if (volume !== undefined) return volumes.some(({ id }) => id === volume.id) ? undefined : `${mountTitle(mount)}, which others use or own`;
+  const reason = choices.has(sourceOf(disk)) ? choices.get(sourceOf(disk)) : 'it is in no pool';
+  return reason && `${mountTitle(mount)}, because ${reason}`;
 }
 
 function obstacleTo(view: View, caller: Caller, objects: readonly Kept[]): string | undefined {

@@ -1,0 +1,15 @@
+import { z } from 'zod';
+
+/** The part of a checkpoint or rollback that needs the files of the stack's member. See `MemberCheckpoints`. */
+export const CheckpointTaskSchema = z.object({
+  action: z.enum(['examine', 'draft', 'copy', 'release', 'findUnwritten', 'checkRestore', 'rescue', 'restore', 'remove']),
+  /** The ID of the set. */
+  set: z.number().int(),
+  snapshot: z.string().regex(/^[\w-]+$/),
+  instances: z.array(z.number()).readonly(),
+  volumes: z.array(z.number()).readonly(),
+  paths: z.array(z.string().startsWith('/')).readonly(),
+  sinceMs: z.number(),
+});
+
+export type CheckpointTask = z.infer<typeof CheckpointTaskSchema>;

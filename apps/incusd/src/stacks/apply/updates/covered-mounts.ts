@@ -1,0 +1,84 @@
+/** Which mounts of a stack a checkpoint covers. */
+import { resolve } from 'node:path';
+import type { ApplyObject } from '@incus/api/server/apply.js';
+import { isHostDataDisk } from '@incus/api/server/stack.js';
+import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { isFalse, isTrue } from '@incus/api/values/go-text.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { instancesWithHostSources } from '@incus/db/repositories/instances/member-instances.js';
+import type { Checkpoint } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import type { View } from '@incus/db/store/store.js';
+import { type Mount, mountsOf } from '../../../projects/sets/workloads.js';
+
+export const isWithin = (path: string, directory: string): boolean => `${path}/`.startsWith(directory === '/' ? '/' : `${directory}/`);
+
+export const overlap = (a: string, b: string): boolean => isWithin(a, b) || isWithin(b, a);
+
+/** Without those that lie in a different one. */
+export const outermost = (paths: readonly string[]): string[] =>
+  [...new Set(paths)].filter((path) => !paths.some((other) => other !== path && isWithin(path, other)));
+
+export const sourceOf = ({ source = '' }: ConfigMap): string => (source.startsWith('/') ? resolve(source) : source);
+
+export const writableHostDisks = (devices: DevicesMap): ConfigMap[] =>
+  Object.values(devices).filter((disk) => isHostDataDisk(disk) && !isTrue(disk['readonly']));
+
+export const writableMounts = (view: View, services: readonly InstanceRecord[]): Mount[] =>
+  services.flatMap((service) => mountsOf(view, service)).filter(({ isWritable }) => isWritable);
+
+export const mountTitle = ({ volume, disk }: Mount): string =>
+  volume === undefined ? `host path ${sourceOf(disk)}` : `volume ${volume.pool}/${volume.name}`;
+
+/** The member whose host paths a checkpoint copies. */
+export const memberOf = (services: readonly InstanceRecord[]): number =>
+  (services.find(({ expandedDevices }) => writableHostDisks(expandedDevices).length > 0) ?? services[0])?.nodeId ?? 0;
+
+/** The ID of a volume, or a path of the host. */
+export type DataKey = number | string;
+
+/** @returns What has the files of the mount in the checkpoint. */
+export function coverOf({ volumes, hostPaths = [], member }: Checkpoint, { volume, disk, instance }: Mount): DataKey | undefined {
+  if (volume !== undefined) return volumes.find(({ id }) => id === volume.id)?.id;
+  const own = instance.nodeId === member ? hostPaths.find(({ source }) => source === sourceOf(disk)) : undefined;
+  return own && copiedPaths({ hostPaths }).find((path) => isWithin(own.path, path));
+}
+
+export const copiedPaths = ({ hostPaths = [] }: Pick<Checkpoint, 'hostPaths'>): string[] => outermost(hostPaths.map(({ path }) => path));
+
+/** @returns Each host path that the stack writes before or after an update, with the reason if it is left out. */
+export function hostPathChoices(
+  view: View,
+  services: readonly InstanceRecord[],
+  objects: readonly ApplyObject[],
+): Map<string, string | undefined> {
+  const present = writableMounts(view, services)
+    .map(({ disk }) => disk)
+    .filter(isHostDataDisk);
+  const wanted = objects.filter(({ kind }) => kind === 'instance').flatMap(({ devices }) => writableHostDisks(devices));
+  const sources = [...new Set([...present, ...wanted].map(sourceOf))];
+  // The update that needs the option may be the one that adds it.
+  const choicesOf = (source: string): string[] =>
+    [wanted, present]
+      .map((disks) => disks.flatMap((disk) => (sourceOf(disk) === source && disk['source.backup']) || []))
+      .find((choices) => choices.length > 0) ?? [];
+  const obstacleTo = (source: string): string | undefined => {
+    const excluded = sources.find((other) => isWithin(other, source) && choicesOf(other).some(isFalse));
+    if (excluded !== undefined) return `${excluded === source ? 'it' : excluded} has source.backup=false`;
+    const isIncluded = sources.some((other) => isWithin(source, other) && choicesOf(other).some(isTrue));
+    return hostPathObstacle(view, services, source) ?? (isIncluded ? undefined : 'its disk lacks source.backup=true');
+  };
+  return new Map(sources.map((source) => [source, obstacleTo(source)]));
+}
+
+/** A rollback replaces files as root, also those that the guest may not write. No limit counts its copies. */
+export function hostPathObstacle(view: View, services: readonly InstanceRecord[], source: string): string | undefined {
+  const projects = services.map(({ project }) => getProject(view, project).config);
+  if (projects.some((config) => isTrue(config['restricted']))) return 'the project is restricted';
+  if (projects.some((config) => config['limits.disk'])) return 'the project has limits.disk';
+  const others = instancesWithHostSources(view, memberOf(services)).filter(({ id }) => !services.some((service) => service.id === id));
+  const isShared = others
+    .flatMap(({ expandedDevices }) => writableHostDisks(expandedDevices))
+    .some((disk) => overlap(sourceOf(disk), source));
+  return isShared ? 'an instance outside the stack can write to it' : undefined;
+}
