@@ -146,11 +146,11 @@ ${more}volumes:
     await admin.inspect('apps-logs');
   });
 
-  test('an edit shows the differences without their secrets, and a relative directory is refused with the way out', async () => {
+  test('an edit shows the differences without their secrets, and a missing file is refused with the way out', async () => {
     await admin.click('Edit');
-    await admin.fill('compose.yaml', compose(`  files: { image: ${host}/db, volumes: ["./data:/data"] }\n`));
+    await admin.fill('compose.yaml', compose(`  files: { image: ${host}/db, volumes: ["./db.conf:/db.conf"] }\n`));
     await admin.click('Show the plan');
-    await admin.sees('Use a named volume for data');
+    await admin.sees('Add the file, or write ./db.conf/ for an empty directory');
     await admin.fill('compose.yaml', compose());
     await admin.fill('.env', 'GREETING=again');
     await showPlan();

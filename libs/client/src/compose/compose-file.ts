@@ -4,7 +4,7 @@ import { setName } from './set-name.js';
 import { type YamlSource, yamlSources, YamlValue } from './yaml-value.js';
 import type { ComposeFiles } from './load/files.js';
 import { type LoadOptions, loadProject } from './load/project.js';
-import type { ComposeServer } from './translate/stack.js';
+import type { ComposeServer, Conversion } from './translate/stack.js';
 import { Translation } from './translate/translation.js';
 import { SourceRecorder } from './source-recorder.js';
 import type { StoredFiles } from './stored-files.js';
@@ -18,6 +18,7 @@ export async function readCompose(
   options: LoadOptions,
   given: ComposeFiles,
   server: ComposeServer,
+  conversion?: Conversion,
 ): Promise<Input> {
   const files = new SourceRecorder(given);
   const project = loadProject(sources, options, files);
@@ -31,16 +32,16 @@ export async function readCompose(
   const isFormer = !formerLayout.own_networks && (formerLayout.exists === true || usualLayout.exists !== true);
   const name = isFormer ? former : usual;
   const layout = isFormer ? formerLayout : usualLayout;
-  const described = await new Translation({ ...project, name, layout, server, files }).objects();
+  const described = await new Translation({ ...project, name, directory: options.directory, conversion, layout, server, files }).objects();
   const source = files.sourceOf(sources, options, project.usedVariables ?? new Set(), server.isLocal);
   // Documents in the same directory are a different set, which pruning this one must leave alone.
   return { set: STACK_SET_PREFIX + name, described, source };
 }
 
 /** Translates files as the client that stored them did. @throws Error that names the file and the line */
-export async function readStoredCompose(name: string, files: StoredFiles, server: ComposeServer): Promise<Input> {
+export async function readStoredCompose(name: string, files: StoredFiles, server: ComposeServer, conversion?: Conversion): Promise<Input> {
   const { compose, directory, profiles, environment_files: environmentFiles, on_server: isLocal } = files.source;
   const sources = compose.flatMap((file) => yamlSources(file.name, file.text));
   if (!sources.some((source) => isCompose(YamlValue.of(source)))) throw new Error('This is not a Compose file: it has no "services"');
-  return readCompose(sources, { directory, name, profiles, environmentFiles }, files, { ...server, isLocal });
+  return readCompose(sources, { directory, name, profiles, environmentFiles }, files, { ...server, isLocal }, conversion);
 }

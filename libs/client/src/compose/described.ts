@@ -2,10 +2,20 @@ import { type ApplyMessage, type ApplyObject, applyTitle } from '@incus/api/serv
 import type { StackSource } from '@incus/api/server/stack-source.js';
 import type { YamlValue } from './yaml-value.js';
 
+/** What the client copies into a new volume, before a service starts on it. */
+export interface VolumeFill {
+  readonly source: string;
+  /** `/`, or the path of a single file. */
+  readonly target: string;
+  /** An earlier copy has left an incomplete volume. */
+  readonly isRetry: boolean;
+}
+
 /** An object, and where its description begins. */
 export interface Described {
   readonly object: ApplyObject;
   readonly origin: YamlValue;
+  readonly fill?: VolumeFill | undefined;
 }
 
 export interface Input {

@@ -96,8 +96,8 @@ export function ComposeFields({ source, missing, onChange }: ComposeFieldsProps)
       {missing.some((path) => !files.has(path)) && (
         <div ref={reveal}>
           <Notice tone="warning">
-            The Compose file names other files, which a browser cannot read by itself. Choose each one below. For a directory, use a named
-            volume, or an absolute path of the server.
+            The Compose file names other files, which a browser cannot read by itself. Choose each one below. For a directory, end its path
+            with a slash, and it begins as an empty volume.
           </Notice>
         </div>
       )}

@@ -10,6 +10,7 @@ import { Progress } from '../../output/progress.js';
 import { print, printErrorLine, printWarning } from '../../output/stdio.js';
 import type { Cli } from '../../cli/cli.js';
 import { confirm, printMade, runOnSet } from './run.js';
+import { fillVolumes } from './compose/volume-fills.js';
 
 /** The exit code of a dry run that found something to change. */
 const DRIFT = 2;
@@ -25,6 +26,8 @@ export interface ApplyChoices {
   readonly 'no-store'?: boolean;
   /** The newest revision of the stack when its files were read from the server. */
   readonly baseRevision?: number | undefined;
+  /** Called when the plan is accepted, before directories are copied. */
+  readonly beforeFill?: (plan: ApplyPlan) => Promise<void>;
 }
 
 /** Shows the plan for an input, and carries it out. */
@@ -33,9 +36,13 @@ export async function applyInput(cli: Cli, client: IncusClient, { set, described
   const objects = described.map(({ object }) => compact(restart && object.kind === 'instance' ? { ...object, restart } : object));
   const isOnServer = await client.hasExtension(STACKS_EXTENSION);
   const post = { set: set || 'unnamed', prune, objects, ...(isOnServer ? { merge: !flags.exact, merge_is_default: !flags.merge } : {}) };
-  const plan = (await client.post<ApplyPlan>('/1.0/x-plans/apply', { ...post, prepares: true })).envelope.metadata;
-  if (plan.errors.length > 0) throw new Error(errorsText(plan.errors, described));
-  if (!cli.quiet) report(plan, set.startsWith(STACK_SET_PREFIX));
+  const makePlan = async (): Promise<ApplyPlan> => {
+    const made = (await client.post<ApplyPlan>('/1.0/x-plans/apply', { ...post, prepares: true })).envelope.metadata;
+    if (made.errors.length > 0) throw new Error(errorsText(made.errors, described));
+    return made;
+  };
+  const plan = await makePlan();
+  if (!cli.quiet) report(plan, described, set.startsWith(STACK_SET_PREFIX));
   if (flags['dry-run'] && plan.changes.length > 0) cli.exitCode = DRIFT;
   if (flags['dry-run']) return;
   const discard = confirmedLosses(plan, flags.yes);
@@ -44,6 +51,8 @@ export async function applyInput(cli: Cli, client: IncusClient, { set, described
     delete_sources: flags['no-store'],
     revision: flags.baseRevision,
   };
+  await flags.beforeFill?.(plan);
+  await fillVolumes(cli, client, described, makePlan);
   // Also without changes: a different run may be under way, and images may be newer.
   if (isOnServer) return void (await runOnSet(cli, client, { method: 'POST', url: '/1.0/x-apply', body: { ...post, ...files, discard } }));
   const steps = new ApplySteps(client, { wait: (operation) => waitFor(operation, new Progress(true)) });
@@ -65,7 +74,9 @@ const compact = (object: ApplyObject): Partial<ApplyObject> =>
     Object.entries(object).filter(([field, value]) => (['description', 'profiles'].includes(field) ? value !== null : !isEmpty(value))),
   );
 
-function report(plan: ApplyPlan, isStack: boolean): void {
+function report(plan: ApplyPlan, described: Input['described'], isStack: boolean): void {
+  for (const { object, fill } of described)
+    if (fill !== undefined) printErrorLine(`Note: ${applyTitle(object)}: It is filled once from ${fill.source}`);
   for (const note of plan.notes) printErrorLine(`Note: ${applyTitle(note)}: ${note.message}`);
   print(planText(plan, isStack));
 }

@@ -24,6 +24,8 @@ import { type ApplyChoices, applyInput } from '../apply/apply-input.js';
 import { composeServer } from '../apply/compose/server-facts.js';
 import { confirm } from '../apply/run.js';
 import { namedStack, STACK_USAGE } from './named-stack.js';
+import type { Input } from '@incus/client/compose/described.js';
+import type { Conversion } from '@incus/client/compose/translate/stack.js';
 
 const revisionFlag = textFlag('Revision of the files (default: the newest)');
 
@@ -34,27 +36,30 @@ const APPLY_FLAGS = {
   yes: boolFlag('Apply the files of others, and delete data, without asking', 'y'),
 };
 
-async function storedStack(cli: Cli, argument: string | undefined, wanted: string) {
+export async function storedStack(cli: Cli, argument: string | undefined, wanted: string) {
   const { client, remote, url, read } = await namedStack(cli, argument);
   await client.requireExtension(STACK_SOURCES_EXTENSION);
-  const { name, revisions = [] } = await read();
+  const stack = await read();
+  const { name, revisions = [] } = stack;
   const [newest] = revisions;
   if (wanted === '' && newest?.has_source !== true)
     throw new Error(`The server does not have the present files of stack ${quote(name)}. Apply them once with "incus apply"`);
   const { value: source } = await client.get<StackSource>(`${url}/revisions/${encodeURIComponent(wanted || String(newest?.revision))}`);
-  const applyAs = async (changed: StackSource, choices: ApplyChoices): Promise<void> => {
+  const translate = async (changed: StackSource, choices: ApplyChoices, conversion?: Conversion): Promise<Input> => {
     const author = (revisions.find(({ revision }) => revision === Number(wanted)) ?? newest)?.author ?? '';
     if (!choices.yes && !choices['dry-run'] && author !== (await client.get<Server>('/1.0')).value.auth_user_name)
       confirm('This applies', 'Apply', `the files of ${quote(author)} with your rights and registry logins`);
     const files = new StoredFiles(changed);
-    const input = await readStoredCompose(name, files, await composeServer(cli, client, remote)).catch((error: unknown) => {
+    const input = await readStoredCompose(name, files, await composeServer(cli, client, remote), conversion).catch((error: unknown) => {
       const advice = files.missing.size === 0 ? '' : '. Only the stored files are read: add others with "incus apply"';
       throw new Error(messageOf(error) + advice, { cause: error });
     });
     files.warnings.forEach(printWarning);
-    await applyInput(cli, client, input, { ...choices, merge: true, baseRevision: newest?.revision });
+    return input;
   };
-  return { source, applyAs };
+  const applyAs = async (changed: StackSource, choices: ApplyChoices): Promise<void> =>
+    applyInput(cli, client, await translate(changed, choices), { ...choices, merge: true, baseRevision: newest?.revision });
+  return { client, stack, source, translate, applyAs };
 }
 
 /** @param name Default: the first Compose file. @throws Error that lists the files */

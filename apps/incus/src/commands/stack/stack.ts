@@ -3,6 +3,7 @@ import { down, move, rollback, start, stop, update } from './actions.js';
 import { list, show } from './list.js';
 import { logs } from './logs.js';
 import { cat, edit, history, up } from './source.js';
+import { convert } from './convert.js';
 
 export const stack = group({
   name: 'stack',
@@ -10,5 +11,5 @@ export const stack = group({
   long: `Manage the stacks of Compose files
 
 "incus apply -f compose.yaml" creates or changes a stack.`,
-  commands: [cat, down, edit, history, list, logs, move, rollback, show, start, stop, up, update],
+  commands: [cat, convert, down, edit, history, list, logs, move, rollback, show, start, stop, up, update],
 });

@@ -4,10 +4,9 @@ import { COPY_LIMIT } from '../load/files.js';
 import type { YamlValue } from '../yaml-value.js';
 import { requireKnownKeys } from './known-keys.js';
 import type { Stack } from './stack.js';
+import { isRelative } from './relative-paths.js';
 
 const ADVICE = 'Choose with "x-incus: {backup: true}" or "false" on the mount';
-
-export const isRelative = (source: string): boolean => !/^([/\\~]|[A-Za-z]:[/\\]|$)/.test(source);
 
 /** @param written The source as the file has it. @returns The value of `source.backup`; empty if nobody has chosen */
 export function backupChoice(

@@ -11,13 +11,18 @@ import { SOCKET_ADVICE } from './service-keys.js';
 import { deviceName, servicesOf, type Stack } from './stack.js';
 import { type StackVolume, volumeObject } from './volumes.js';
 import { backupChoice } from './backup-choice.js';
+import type { VolumeFill } from '../described.js';
+import { homeOf, type PathHome } from './path-homes.js';
+import { DIRECTORY_MODE } from './path-volumes.js';
+import { isRelative } from './relative-paths.js';
 
 /** One path in a container: a disk device, or a file that is sent along. */
 export interface Mount {
   readonly disk?: ConfigMap;
   readonly file?: OciFile;
-  /** An anonymous volume that the disk needs. */
+  /** A volume that the disk needs, and that the file does not declare. */
   readonly volume?: ApplyObject;
+  readonly fill?: VolumeFill | undefined;
 }
 
 /** By their keys. Undefined for one that has an error. */
@@ -44,14 +49,26 @@ function sentFile(value: YamlValue, source: string, path: string, { server, file
   return value.fail(`${source} is a path of this client, and the service runs elsewhere. ${way}`);
 }
 
+function plainHomeOf(value: YamlValue, source: string, { server, files }: Stack): PathHome {
+  if (server.isLocal) return { kind: 'host', path: files.resolve(value.directory, source) };
+  return source.startsWith('/') ? { kind: 'host', path: source.replace(/\/+/g, '/').replace(/(?<=.)\/$/, '') } : { kind: 'sent' };
+}
+
 function bindOf(value: YamlValue, key: string, source: string, path: string, stack: Stack, isCreated: boolean): Mount {
   const [{ server, files }, bind] = [stack, value.get('bind')];
   requireKnownKeys(bind, ['propagation', 'create_host_path', 'recursive', 'selinux']);
   if (source === '') value.fail('a bind mount needs a source');
   if (/(^|\/)(docker|podman)\.sock(\.raw)?$/.test(source) || /^(\/var)?\/run\/docker\.sock$/.test(path))
     value.fail(`Docker's socket ${source} is not supported. ${SOCKET_ADVICE}`);
-  if (!server.isLocal && !source.startsWith('/')) return { file: sentFile(value, source, path, stack) };
-  const onHost = server.isLocal ? files.resolve(value.directory, source) : source.replace(/\/+/g, '/').replace(/(?<=.)\/$/, '');
+  const { data } = stack.layout;
+  const home = data !== undefined && isRelative(source) ? homeOf(value, source, stack, data) : plainHomeOf(value, source, stack);
+  if (home.kind === 'sent') return { file: sentFile(value, source, path, stack) };
+  if (home.kind === 'volume') {
+    const { volume, fill } = home;
+    const isSubdirectory = home.file === '' && home.source !== volume.name;
+    return { disk: { type: 'disk', pool: volume.pool, source: home.source, ...(isSubdirectory ? DIRECTORY_MODE : {}) }, volume, fill };
+  }
+  const onHost = home.path;
   const creates = server.hasStacks && isCreated;
   if (server.isLocal && !creates && files.stat(onHost) === undefined) value.fail(`${onHost} does not exist. Create it first`);
   const isRecursive = oneOf(bind.get('recursive'), ['enabled', 'disabled', 'readonly']) !== 'disabled';

@@ -30,8 +30,17 @@ export interface ComposeServer {
   sha256(text: string): string;
 }
 
+/** A relative bind that is to become a volume. */
+export interface Conversion {
+  readonly path: string;
+  /** Those of the server. */
+  readonly files: ComposeFiles;
+}
+
 /** What all parts of the translation share. */
 export interface Stack extends Pick<Project, 'name' | 'root' | 'inactiveServices'> {
+  readonly directory: string;
+  readonly conversion?: Conversion | undefined;
   readonly layout: StackLayout;
   readonly server: ComposeServer;
   readonly files: ComposeFiles;

@@ -4,7 +4,7 @@ import { type ApplyObject, bareObject } from '@incus/api/server/apply.js';
 import { SERVICE_KEY } from '@incus/api/server/stack.js';
 import { instanceNameError } from '@incus/api/values/names.js';
 import { quote } from '@incus/api/values/go-text.js';
-import type { Described } from '../described.js';
+import type { Described, VolumeFill } from '../described.js';
 import type { YamlValue } from '../yaml-value.js';
 import { type Dependency, dependenciesOf, depthsOf } from './dependencies.js';
 import { hostDevices } from './host-devices.js';
@@ -66,10 +66,10 @@ export class Translation {
   }
 
   /** Several keys can name one volume. */
-  private add(object: ApplyObject, origin: YamlValue): void {
+  private add(object: ApplyObject, origin: YamlValue, fill?: VolumeFill): void {
     const id = [object.kind, object.pool, object.name].join('/');
     const other = this.described.get(id);
-    if (other === undefined) this.described.set(id, { object, origin });
+    if (other === undefined) this.described.set(id, { object, origin, fill });
     else if (JSON.stringify(other.object) !== JSON.stringify(object))
       this.problems.add(
         origin.problem(`its ${object.kind} would be named ${quote(object.name)}, like that of ${other.origin.place}. Rename one`),
@@ -102,7 +102,7 @@ export class Translation {
     const profiles = own.get('profiles').isGiven ? own.get('profiles').texts() : ['default'];
     const connection = this.attempt(() => connectionOf(key, service, stack, this.networks, profiles.includes('default')));
     const mounts = [...(this.attempt(() => mountsOf(key, stack, this.volumes)) ?? [])];
-    for (const [, { volume }] of mounts) if (volume !== undefined) this.add(volume, service);
+    for (const [, { volume, fill }] of mounts) if (volume !== undefined) this.add(volume, service, fill);
     const files = [...mounts.flatMap(([, { file }]) => file ?? []), ...(this.attempt(() => grantedFiles(service, stack)) ?? [])];
     const filesText = files.length === 0 ? '' : JSON.stringify(files.sort((a, b) => (a.path < b.path ? -1 : 1)));
     const filesError = ociFilesError(filesText);

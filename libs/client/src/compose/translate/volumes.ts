@@ -8,12 +8,14 @@ export type StackVolume = { readonly object: ApplyObject; readonly isExternal: b
 
 const MOUNT_ADVICE = 'Mount it on the server, and use that directory; for memory, use "tmpfs" in the service';
 
+export const defaultPool = ({ server }: Stack): string | undefined =>
+  Object.values(server.profileDevices).find(({ type, path }) => type === 'disk' && path === '/')?.['pool'];
+
 /** @param value Its declaration, which may be empty. */
-export function volumeObject({ server }: Stack, name: string, value: YamlValue): ApplyObject {
+export function volumeObject(stack: Stack, name: string, value: YamlValue): ApplyObject {
   const own = value.get('x-incus');
   requireKnownKeys(own, ['pool', 'config']);
-  const pool =
-    own.get('pool').text() || Object.values(server.profileDevices).find(({ type, path }) => type === 'disk' && path === '/')?.['pool'];
+  const pool = own.get('pool').text() || defaultPool(stack);
   const config = { ...prefixed('user.', value.get('labels').textMap()), ...own.get('config').textMap() };
   return {
     ...bareObject('volume', name),

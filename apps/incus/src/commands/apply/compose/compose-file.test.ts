@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from '@jest/globals';
@@ -11,6 +11,7 @@ import { splitReference } from '@incus/client/compose/server-facts.js';
 import type { ComposeServer } from '@incus/client/compose/translate/stack.js';
 import { readDocuments } from '../input-files.js';
 import { localFiles } from './local-files.js';
+import type { StackData } from '@incus/api/server/stack-data.js';
 
 const top = mkdtempSync(join(tmpdir(), 'incus-ts-compose-'));
 const directory = join(top, 'app');
@@ -342,3 +343,33 @@ test.each([
   ['library/nginx', 'docker.io', 'library/nginx'],
   ['localhost:5000/a/b:1', 'localhost:5000', 'a/b:1'],
 ])('%s is from %s', (reference, ...parts) => expect(splitReference(reference)).toEqual(parts));
+
+describe('a relative path', () => {
+  const having = (data: Partial<StackData> = {}, isLocal = true): Partial<ComposeServer> => ({
+    isLocal,
+    layoutOf: async () => ({ own_networks: true, reason: '', data: { restricted: false, disks: [], volumes: [], ...data } }),
+  });
+  const bound = (source: string) => ({ disks: [{ service: 'web', path: '/a', pool: '', source, backup: 'true' }] });
+  const disk = async (mount: string, server = having()) => (await service(`volumes: [${mount}]`, '', server)).devices['disk-a'] ?? {};
+
+  test('is in backups unless it begins too large, the project is restricted, or the user chooses', async () => {
+    expect((await disk('"./data:/a"'))['source.backup']).toBe('true');
+    expect((await disk('"./data:/a"', having({ restricted: true })))['source.backup']).toBeUndefined();
+    expect((await disk('"/srv/data:/a"'))['source.backup']).toBeUndefined();
+    expect((await disk('{ type: bind, source: ./data, target: /a, x-incus: { backup: false } }'))['source.backup']).toBe('false');
+    write({ 'data/film': '' });
+    truncateSync(join(directory, 'data/film'), 11 * 2 ** 30);
+    expect((await disk('"./data:/a"', having(bound(join(directory, 'data')))))['source.backup']).toBe('true');
+    expect((await disk('"./data:/a"'))['source.backup']).toBeUndefined();
+    expect(warnings).toEqual([expect.stringMatching(/more than 10 GiB/)]);
+  });
+
+  test('keeps its bind or its volume, and never gets an empty volume in their place', async () => {
+    const volumes = [{ pool: 'fast', name: 'moved', path: './data', file: '', digest: '', filled: true }];
+    expect(await disk('"./data/db:/a"', having({ volumes }))).toMatchObject({ pool: 'fast', source: 'moved/db' });
+    expect(await disk('"../data:/a"', having(bound('/srv/data'), false))).toMatchObject({ source: '/srv/data' });
+    await expect(disk('".:/a"', having({ volumes }))).rejects.toThrow(/whose data is in volume/);
+    await expect(disk('"./new:/a"', having(bound('/srv/data'), false))).rejects.toThrow(/would replace/);
+    await expect(disk('"./app.conf:/a"', having({}, false))).rejects.toThrow(/does not exist/);
+  });
+});

@@ -61,15 +61,13 @@ function digestOf(root: string): string {
   return hash.digest('hex').slice(0, 16);
 }
 
-/** Measures each path once. */
-export function localTrees(): ComposeTrees {
-  const extents = new Map<string, Extent>();
-  return {
-    extentOf(path) {
-      const extent = extents.get(path) ?? extentOf(path);
-      extents.set(path, extent);
-      return extent;
-    },
-    digestOf,
+function oncePerPath<T>(measure: (path: string) => T): (path: string) => T {
+  const known = new Map<string, T>();
+  return (path) => {
+    const result = known.get(path) ?? measure(path);
+    known.set(path, result);
+    return result;
   };
 }
+
+export const localTrees = (): ComposeTrees => ({ extentOf: oncePerPath(extentOf), digestOf: oncePerPath(digestOf) });

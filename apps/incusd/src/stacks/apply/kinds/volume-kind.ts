@@ -28,6 +28,7 @@ import type { Scene } from '../core/scene.js';
 import { NewInstances } from './new-instances.js';
 import { StorageVolumesPostSchema } from '@incus/api/storage/storage-volume.schema.js';
 import { decode } from '@incus/api/values/decode.js';
+import { PATH_VOLUME_KEYS } from '@incus/api/server/stack-data.js';
 
 @Injectable()
 export class VolumeKind implements Kind {
@@ -53,6 +54,9 @@ export class VolumeKind implements Kind {
       contentFor,
       url: exactUrl(located),
       update: (wanted) => {
+        // The client that is shown the plan repeats the copy first.
+        if (PATH_VOLUME_KEYS.filling in config && scene.facts.isShown !== true)
+          throw invalid('The copy of its directory is not complete. Apply again from the client that has it');
         requireSame('content_type', contentType, wanted.content_type);
         const after = {
           description: wanted.description ?? description,

@@ -1,0 +1,56 @@
+import { createReadStream, type Stats } from 'node:fs';
+import { lstat, readdir, readlink, stat } from 'node:fs/promises';
+import { join, posix } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { type SftpClient, writeFlags } from '@incus/client/sftp-client.js';
+import { printWarning } from '../../../output/stdio.js';
+import { localMode } from '../../file/local-files.js';
+
+/** Each file takes several round trips. */
+const FILES_AT_ONCE = 16;
+
+const seconds = (ms: number): number => Math.max(0, Math.floor(ms / 1000));
+
+/** Copies a file or a directory into an empty volume, with owners, modes, times and links. */
+export class TreeCopy {
+  private count = 0;
+
+  constructor(
+    private readonly sftp: SftpClient,
+    private readonly onProgress: (files: number) => void,
+  ) {}
+
+  async run(source: string, target: string): Promise<void> {
+    await this.copy(source, target, await stat(source));
+  }
+
+  private async copy(source: string, target: string, stats: Stats): Promise<void> {
+    const { sftp } = this;
+    this.onProgress(++this.count);
+    if (stats.isSymbolicLink()) return sftp.symlink(await readlink(source), target);
+    if (stats.isDirectory()) await this.copyDirectory(source, target);
+    else if (stats.isFile()) await this.copyFile(source, target);
+    else return printWarning(`${source} is a socket, a pipe or a device, and is not copied`);
+    // A change of the owner clears the set-user-ID bit.
+    await sftp.setStat(target, { uid: stats.uid, gid: stats.gid });
+    await sftp.setStat(target, { mode: localMode(stats), accessed: seconds(stats.atimeMs), modified: seconds(stats.mtimeMs) });
+  }
+
+  private async copyFile(source: string, target: string): Promise<void> {
+    const file = await this.sftp.open(target, writeFlags(false));
+    await pipeline(createReadStream(source), file.writer());
+    await file.sync();
+    await file.close();
+  }
+
+  private async copyDirectory(source: string, target: string): Promise<void> {
+    // A volume on ext4 has a lost+found of its own.
+    const entries = (await readdir(source, { withFileTypes: true })).filter(({ name }) => target !== '/' || name !== 'lost+found');
+    const copyEntry = async (name: string): Promise<void> =>
+      this.copy(join(source, name), posix.join(target, name), await lstat(join(source, name)));
+    if (target !== '/') await this.sftp.mkdir(target);
+    const files = entries.filter((entry) => !entry.isDirectory());
+    while (files.length > 0) await Promise.all(files.splice(0, FILES_AT_ONCE).map(({ name }) => copyEntry(name)));
+    for (const { name } of entries.filter((entry) => entry.isDirectory())) await copyEntry(name);
+  }
+}
