@@ -177,6 +177,12 @@ export const SUITES = [
     [...CLUSTER, ...BACKUPS, ...daemon('protection/replication/')],
     'released daemons',
   ),
+  slow(
+    'release/stack-data',
+    release('relative-directories. stack-data. stack-postgres.'),
+    [...BACKUPS, ...CLIENTS, ...daemon('stacks/ protection/')],
+    'stack servers',
+  ),
   slow('release/stacks', release('stacks.'), [...INSTANCES, ...NETWORKS, ...CLIENTS, ...daemon('stacks/apply/ stacks/')], 'stack servers'),
   slow(
     'release/reverse-proxy',
