@@ -172,3 +172,15 @@ test.each(['migrate', 'refresh-migrate'] as const)(
     expect(JSON.stringify([plans, restored])).not.toContain('isRefresh');
   },
 );
+
+test('a group goes to one member that can take all of it, or stays', () => {
+  const group = [1001, 1002];
+  const first = instance('first', { id: 1001, group });
+  const targetsWith = (changes: Partial<MovableInstance>) =>
+    plan({ instances: [first, instance('second', { id: 1002, group, ...changes })] }).plans.map(
+      ({ steps }) => steps.find((step) => step.kind === 'move')?.to,
+    );
+  expect(targetsWith({})).toEqual(['m2', 'm2']);
+  expect(targetsWith({ wish: { ...first.wish, unfit: new Map([['m2', 'has no copy']]) } })).toEqual(['m3', 'm3']);
+  expect(targetsWith({ policy: 'stop' })).toEqual([undefined, undefined]);
+});

@@ -5,6 +5,14 @@ import { Planner, type Planning, unsteered } from './planner.js';
 /** `cluster.evacuate` of an instance, or what was asked for when the evacuation began. */
 export type EvacuationMode = 'auto' | 'migrate' | 'live-migrate' | 'refresh-migrate' | 'stop' | 'stateful-stop' | 'force-stop';
 
+/** Instances that move as one, with a short stop. */
+export interface MovedGroup {
+  /** In the order in which they start. */
+  readonly ids: readonly number[];
+  /** They return after a failed start, and the target starts them itself. */
+  readonly isWayBack?: boolean;
+}
+
 /** What is done to one instance, in this order. Every step may be repeated. */
 export type EvacuationStep =
   /** @param graceMs Time for a clean shutdown before the kill, in milliseconds; 0 kills at once. */
@@ -12,7 +20,7 @@ export type EvacuationStep =
   /** Keeps its memory for the next start. */
   | { readonly kind: 'stateful-stop' }
   /** @param isLive It runs, and runs on. @param isRefresh It runs, stops for the last changes, and starts again. Default: it is stopped. */
-  | { readonly kind: 'move'; readonly to: string; readonly isLive?: boolean; readonly isRefresh?: boolean }
+  | { readonly kind: 'move'; readonly to: string; readonly isLive?: boolean; readonly isRefresh?: boolean; readonly group?: MovedGroup }
   | { readonly kind: 'start' };
 
 export interface MovableInstance {
@@ -27,6 +35,8 @@ export interface MovableInstance {
   readonly bound: string | undefined;
   /** A move to a different member copies none of its volumes. */
   readonly isOnSharedStorage?: boolean;
+  /** The IDs of the instances that move only together, its own among them. */
+  readonly group?: readonly number[];
   readonly isRunning: boolean;
   /** It runs, and its memory can be saved or sent to another member. */
   readonly canMoveLive: boolean;
@@ -90,13 +100,27 @@ export function* evacuationPlanning(input: EvacuationInput): Planning<MovableIns
   );
   const plans: InstancePlan[] = [];
   const unsupported: { instance: MovableInstance; what: string }[] = [];
+  const wishFor = (instance: MovableInstance): Wish => {
+    const { group = [], wish } = instance;
+    if (group.length < 2) return wish;
+    const earlier = plans.filter((plan) => group.includes(plan.instance.id));
+    const chosen = earlier.flatMap(({ steps }) => steps).find((step) => step.kind === 'move')?.to;
+    if (chosen !== undefined) return { ...wish, member: chosen };
+    const unfit = new Map(wish.unfit);
+    for (const other of instances.filter(({ id }) => id !== instance.id && group.includes(id))) {
+      const open = isMove(wantedFor(other).mode) ? planner.suitable(other.wish) : [];
+      for (const { name } of candidates)
+        if (!unfit.has(name) && !open.includes(name)) unfit.set(name, `would not get ${JSON.stringify(other.name)}, which it moves with`);
+    }
+    return { ...wish, unfit };
+  };
   for (const instance of instances) {
     const wanted = wantedFor(instance);
     if (instance.isRunning && wanted.mode === 'live-migrate' && !instance.canMoveLive)
       unsupported.push({ instance, what: 'live migration of containers, and of virtual machines without migration.stateful' });
     else if (instance.isRunning && wanted.mode === 'stateful-stop' && !instance.canMoveLive)
       unsupported.push({ instance, what: 'stateful stop of containers, and of virtual machines without migration.stateful' });
-    else plans.push(withStartProtection(yield* planOne(instance, wanted, planner, isResumed)));
+    else plans.push(withStartProtection(yield* planOne({ ...instance, wish: wishFor(instance) }, wanted, planner, isResumed)));
   }
   return { plans, unsupported };
 }

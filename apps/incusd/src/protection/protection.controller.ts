@@ -7,7 +7,7 @@ import { accepted, type Reply, sync } from '../core/http/reply.js';
 import { CallerOf, Json } from '../core/http/request.js';
 import type { RequestOf } from '../core/member/internal-calls.js';
 import { ProtectionService } from './status/protection.service.js';
-import { StartObstacles } from './status/start-obstacles.js';
+import { StartObstacles } from './healing/start-obstacles.js';
 import { ProtectionSetup } from './setup/setup.service.js';
 
 @Controller('1.0/x-protection')
@@ -38,7 +38,7 @@ export class StartObstaclesController {
   constructor(@Inject(StartObstacles) private readonly obstacles: StartObstacles) {}
 
   @Serves('startObstacles')
-  async of({ ids }: RequestOf<'startObstacles'>): Promise<AnswerTo<'startObstacles'>> {
-    return sync(await this.obstacles.of(ids));
+  async of({ ids, only_data }: RequestOf<'startObstacles'>): Promise<AnswerTo<'startObstacles'>> {
+    return sync(await this.obstacles.of(ids, only_data));
   }
 }

@@ -1,6 +1,5 @@
 import { Module } from '@nestjs/common';
 import { BackupRepositoriesModule } from './backups/backup-repositories.module.js';
-import { DriversModule } from '../instances/drivers/drivers.module.js';
 import { HealingModule } from './healing/healing.module.js';
 import { InstancesModule } from '../instances/instances.module.js';
 import { StorageModule } from '../storage/storage.module.js';
@@ -9,7 +8,6 @@ import { StackOperations } from '../projects/sets/stack-operations.js';
 import { FailoverOutlook } from './status/failover-outlook.js';
 import { ProtectionController, StartObstaclesController } from './protection.controller.js';
 import { ProtectionService } from './status/protection.service.js';
-import { StartObstacles } from './status/start-obstacles.js';
 import { AddressPlanner } from './setup/address-planner.js';
 import { CopyPlaces } from './setup/copy-places.js';
 import { CopyPlanner } from './setup/copy-planner.js';
@@ -17,19 +15,9 @@ import { SetupPlanner } from './setup/setup-planner.js';
 import { ProtectionSetup } from './setup/setup.service.js';
 
 @Module({
-  imports: [BackupRepositoriesModule, DriversModule, HealingModule, InstancesModule, NetworksModule, StorageModule],
+  imports: [BackupRepositoriesModule, HealingModule, InstancesModule, NetworksModule, StorageModule],
   controllers: [ProtectionController, StartObstaclesController],
-  providers: [
-    FailoverOutlook,
-    ProtectionService,
-    StartObstacles,
-    AddressPlanner,
-    CopyPlaces,
-    CopyPlanner,
-    ProtectionSetup,
-    SetupPlanner,
-    StackOperations,
-  ],
+  providers: [FailoverOutlook, ProtectionService, AddressPlanner, CopyPlaces, CopyPlanner, ProtectionSetup, SetupPlanner, StackOperations],
   exports: [ProtectionService],
 })
 export class ProtectionModule {}

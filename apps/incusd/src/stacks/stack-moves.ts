@@ -9,22 +9,21 @@ import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { EvacuationStep } from '@incus/scheduler/evacuation.js';
 import { isUnlimited } from '../core/access/authorizer.js';
-import { PlanRunner } from '../cluster/evacuation/plan-runner.js';
 import { hostShutdownMs } from '../instances/lifecycle/power-actions.js';
 import { checkTarget } from '../core/member/member-targets.js';
 import { type ThisMember, ThisMemberOf } from '../core/member/this-member.js';
 import { StoreOf } from '../core/store.port.js';
 import type { Run } from '../projects/sets/stack-operations.js';
 import { presentIdentity } from '../core/access/commit-rights.js';
-import { demandRequest } from '../projects/sets/request-rights.js';
 import type { HeldSet } from '../projects/sets/held-set.js';
-import { link } from '../core/access/caller.js';
 import { clock } from '../core/clock.js';
 import { type SetWorkflowKind, SetWorkflows } from './apply/run/set-workflows.js';
 import { isRecent, servicesIn } from './apply/updates/checkpoint-objects.js';
 import { StackUpdates } from './apply/updates/stack-updates.js';
 import { portObstacles } from '../instances/placement/taken-ports.js';
 import { type Peers, PeersOf } from '../core/member/peers.js';
+import { StepRouter } from '../cluster/evacuation/step-router.js';
+import { demandMoves, idsOf, moveGroupOf } from '../projects/sets/workload-groups.js';
 import { requireSameStack, type StackRef } from './stack-ref.js';
 
 interface MoveState {
@@ -43,7 +42,7 @@ interface MoveRequest {
 
 const ADVICE = 'If "incus stack show" still lists its services on several members after a minute, run "incus stack move"';
 
-/** Moves the services of a stack with the steps of an evacuation, which may separate them until the last has moved. */
+/** Moves the services of a stack with the steps of an evacuation: each group as one, and any other service by itself. */
 @Injectable()
 export class StackMoves {
   readonly kind: SetWorkflowKind<MoveState, MoveRequest>;
@@ -51,7 +50,7 @@ export class StackMoves {
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @Inject(PlanRunner) private readonly runner: PlanRunner,
+    @Inject(StepRouter) private readonly steps: StepRouter,
     @Inject(SetWorkflows) private readonly workflows: SetWorkflows,
     @Inject(StackUpdates) private readonly updates: StackUpdates,
     @PeersOf private readonly peers: Peers,
@@ -81,14 +80,17 @@ export class StackMoves {
     if (member === '' || member.startsWith('@')) throw invalid('Name the cluster member that gets the stack');
     await this.updates.clearAway(run, held);
     await held.holdMembers();
-    const leaving = servicesIn(this.store, held).filter(({ instance }) => instance.location !== member);
+    const services = servicesIn(this.store, held).filter(({ instance }) => instance.location !== member);
+    const groups = this.store.readNow((view) => services.flatMap(({ instance }) => moveGroupOf(view, instance)));
+    const leaving = [...new Map(groups.map((instance) => [instance.id, instance])).values()];
     if (leaving.length === 0) throw invalid(`The stack is on ${quote(member)} already`);
     const to = await this.store.read((view) => {
       checkTarget(view, run.caller, member);
-      for (const { instance } of leaving) requireMovable(view, instance, member);
+      demandMoves(view, run.caller, leaving);
+      for (const instance of leaving) requireMovable(view, instance, member);
       return getNode(view, member).id;
     });
-    await held.workflow.save({ moves: leaving.map(({ instance }) => ({ instance: instance.id, from: instance.nodeId, to })) });
+    await held.workflow.save({ moves: leaving.map((instance) => ({ instance: instance.id, from: instance.nodeId, to })) });
   }
 
   private async moveAll(run: Run, held: HeldSet<MoveState>): Promise<void> {
@@ -99,10 +101,11 @@ export class StackMoves {
         const instance = await this.findOn(id, [from, to]);
         if (instance === undefined) continue;
         const caller = { ...run.caller, identity: presentIdentity(run.caller) };
-        this.store.readNow((view) => demandRequest(view, caller, 'POST', link(instance.project, 'instances', instance.name)));
+        const group = this.groupWith(instance, from, held);
+        this.store.readNow((view) => demandMoves(view, caller, group));
         run.progress(`Moving ${instance.name}`);
         await held.workflow.save({ begun: Math.max(begun, index + 1), lastBeganAt: clock.timestamp() });
-        await this.moveOne(run, instance, to);
+        await this.moveOne(run, instance, group, to);
       }
     } catch (cause) {
       throw new Fault('internal', `Failed to move the stack: ${messageOf(cause)}`, EVERYDAY, { cause });
@@ -117,7 +120,9 @@ export class StackMoves {
       held.workflow.check();
       const instance = await this.findOn(id, [from, to]);
       if (instance !== undefined)
-        await this.moveOne(run, instance, from).catch((cause: unknown) => failures.push(`${instance.name}: ${messageOf(cause)}`));
+        await this.moveOne(run, instance, this.groupWith(instance, from, held), from).catch((cause: unknown) =>
+          failures.push(`${instance.name}: ${messageOf(cause)}`),
+        );
     }
     if (failures.length > 0) throw new Fault('internal', `These did not move back: ${failures.join('; ')}`, EVERYDAY);
     return 'The stack is where it was';
@@ -127,8 +132,13 @@ export class StackMoves {
   private async reunite(run: Run, held: HeldSet<MoveState>): Promise<unknown> {
     const { state, isLastAttempt } = held.workflow;
     const isWhole = new Set(servicesIn(this.store, held).map(({ instance }) => instance.nodeId)).size <= 1;
-    if (isWhole && !isRecent(state.lastBeganAt)) return undefined;
-    return state.isReturning || isLastAttempt ? this.moveBack(run, held) : this.moveAll(run, held);
+    const finish = (): Promise<unknown> => (state.isReturning || isLastAttempt ? this.moveBack(run, held) : this.moveAll(run, held));
+    const outcome = isWhole && !isRecent(state.lastBeganAt) ? undefined : await finish();
+    // The former member may have ended between the commit of a move and its starts.
+    const arrived = await Promise.all((state.moves ?? []).map(({ instance, to }) => this.findOn(instance, [to])));
+    const instances = arrived.filter((instance) => instance !== undefined);
+    await this.steps.resume(undefined, instances, run.caller.signal).catch((error: unknown) => run.note(messageOf(error)));
+    return outcome;
   }
 
   /** @returns Undefined if it was deleted, or a failover or a user has taken it to a third member. */
@@ -137,14 +147,22 @@ export class StackMoves {
     return instance !== undefined && members.includes(instance.nodeId) ? instance : undefined;
   }
 
-  private async moveOne(run: Run, instance: InstanceRecord, nodeId: number): Promise<void> {
+  /** The instance, and those of its group that this move takes from the same member. */
+  private groupWith(instance: InstanceRecord, from: number, held: HeldSet<MoveState>): InstanceRecord[] {
+    const { moves = [] } = held.workflow.state;
+    const group = this.store.readNow((view) => moveGroupOf(view, instance));
+    return group.filter(({ id }) => moves.some((move) => move.instance === id && move.from === from));
+  }
+
+  private async moveOne(run: Run, instance: InstanceRecord, group: readonly InstanceRecord[], nodeId: number): Promise<void> {
     const node = this.peers.find(nodeId);
     if (node === undefined) throw notFound('The cluster member was removed');
     const to = node.name;
     if (!this.peers.isReachable(node)) throw new Fault('unavailable', `Cluster member ${quote(to)} cannot be reached`);
     // Members take such steps for administrators only. The rights of others are checked before each move.
     const caller = isUnlimited(run.caller) ? run.caller : undefined;
-    const take = (step: EvacuationStep): Promise<void> => this.runner.carryOut(caller, instance.id, step, new AbortController().signal);
+    const take = (step: EvacuationStep): Promise<void> => this.steps.carryOut(caller, instance.id, step, new AbortController().signal);
+    if (group.length > 1) return take({ kind: 'move', to, group: { ids: idsOf(group) } });
     if (this.store.readNow((view) => planReplication(view, instance, isSharedPool)).volumes.length > 0)
       return take({ kind: 'move', to, isRefresh: true });
     // A root disk on shared storage is not copied. The stop for its move leaves the last power state as it is.
@@ -163,7 +181,7 @@ function requireMovable(view: View, instance: InstanceRecord, member: string): v
   const pin = pinOf(instance.expandedDevices);
   const obstacle =
     pin === undefined
-      ? volumeObstacle(view, planReplication(view, instance, isSharedPool), getNode(view, member).id)
+      ? volumeObstacle(view, planReplication(view, instance, isSharedPool), getNode(view, member).id, idsOf(moveGroupOf(view, instance)))
       : `It uses ${pin} of its host`;
   const taken = portObstacles(view, instance).get(member);
   if (taken !== undefined) throw invalid(`Nothing was changed. Instance ${quote(instance.name)} cannot move: ${member} ${taken}`);

@@ -19,6 +19,8 @@ import { ServerModule } from '../../server/server.module.js';
 import { StorageModule } from '../../storage/storage.module.js';
 import { Rebalancer } from './rebalancer.js';
 import { ShutdownEvacuation } from './shutdown-evacuation.js';
+import { StartOrder } from './start-order.js';
+import { StepRouter } from './step-router.js';
 
 @Module({
   imports: [ClusterModule, InstancesModule, NetworksModule, OperationsModule, ResourcesModule, ServerModule, StorageModule],
@@ -34,7 +36,9 @@ import { ShutdownEvacuation } from './shutdown-evacuation.js';
     Rebalancer,
     RebalanceScheduler,
     ShutdownEvacuation,
+    StartOrder,
+    StepRouter,
   ],
-  exports: [EvacuationService, Handovers, MovableInstances, PlanRunner, RebalanceScheduler],
+  exports: [EvacuationService, Handovers, InstanceSteps, MovableInstances, PlanRunner, RebalanceScheduler, StepRouter],
 })
 export class EvacuationModule {}

@@ -2,9 +2,10 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, notFound } from '@incus/base/fault.js';
 import { unreachable } from '@incus/base/invariant.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { findNode } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { findNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import type { EvacuationStep } from '@incus/scheduler/evacuation.js';
+import type { EvacuationStep, MovedGroup } from '@incus/scheduler/evacuation.js';
+import { pendingPromotions } from '@incus/db/repositories/replication/shared-volumes.js';
 import type { Caller } from '../../core/access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { InstanceMover } from '../../instances/core/instance-move.port.js';
@@ -15,6 +16,10 @@ import { StoreOf } from '../../core/store.port.js';
 /** What the evacuation of a member does to single instances, on the member that has them. Every step may be repeated. */
 @Injectable()
 export class InstanceSteps {
+  /** Set by replication. */
+  moveGroup: (caller: Caller | undefined, group: MovedGroup, target: NodeRecord, signal: AbortSignal) => Promise<void> = () =>
+    Promise.reject(new Error('Replication is not set up'));
+
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
@@ -38,6 +43,9 @@ export class InstanceSteps {
       case 'move':
         return this.move(caller, instance, step, signal);
       case 'start':
+        // A promotion holds the lock of the instance whose copy has brought the volume.
+        for (const { instanceId = 0 } of this.store.readNow((view) => pendingPromotions(view, instance)))
+          if (instanceId !== id) await this.runtime.untilFree(instanceId);
         if (!this.runtime.isRunning(id)) await this.power.startAgain(caller, instance, signal);
         return;
       default:
@@ -48,11 +56,12 @@ export class InstanceSteps {
   private async move(
     caller: Caller | undefined,
     instance: InstanceRecord,
-    { to, isLive = false, isRefresh = false }: Extract<EvacuationStep, { kind: 'move' }>,
+    { to, isLive = false, isRefresh = false, group }: Extract<EvacuationStep, { kind: 'move' }>,
     signal: AbortSignal,
   ): Promise<void> {
     const target = await this.store.read((view) => findNode(view, to));
     if (target === undefined || target.state === 'pending') throw notFound('Cluster member not found');
+    if (group !== undefined) return this.moveGroup(caller, group, target, signal);
     await this.mover.moveAway(caller, instance, target, { isLive, isRefresh, signal });
   }
 }

@@ -37,6 +37,7 @@ import { dependentDisks, isCephfsDisk, isRootDisk, isTmpfsDisk } from '@incus/ap
 import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { DiskVolumes, volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { portObstacles } from '../../instances/placement/taken-ports.js';
+import { idsOf, moveGroupOf } from '../../projects/sets/workload-groups.js';
 
 /** Instances as the planners of evacuation, restore and healing look at them. */
 @Injectable()
@@ -114,7 +115,8 @@ export class MovableInstances {
 
   private describe(view: View, record: InstanceRecord, isRunning: boolean): MovableInstance {
     const { expandedConfig: config } = record;
-    const { devices, limits: ofReplicas } = withReplicas(view, record);
+    const group = idsOf(moveGroupOf(view, record));
+    const { devices, limits: ofReplicas } = withReplicas(view, record, group);
     const limits = { ...ofReplicas, ...limitsOfLocalVolumes(view, record) };
     return {
       id: record.id,
@@ -124,6 +126,7 @@ export class MovableInstances {
       policy: (config['cluster.evacuate'] as EvacuationMode | undefined) ?? 'auto',
       bound: boundDevice(view, devices),
       isOnSharedStorage: hasSharedRoot(view, record) && dependentDisks(record.devices).length === 0,
+      group,
       isRunning,
       canMoveLive:
         isRunning &&

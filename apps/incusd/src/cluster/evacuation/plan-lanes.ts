@@ -9,7 +9,7 @@ const HANDOVERS_AT_ONCE = 16;
 /** A start that takes longer goes on beside the next ones. */
 const START_MS = 5_000;
 
-const isStart = ({ steps }: InstancePlan): boolean => steps.every(({ kind }) => kind === 'start');
+export const isStart = ({ steps }: InstancePlan): boolean => steps.every(({ kind }) => kind === 'start');
 
 /** Whether the instance changes members without a copy of its disks or its memory. */
 export const isHandover = ({ instance, steps }: InstancePlan): boolean =>

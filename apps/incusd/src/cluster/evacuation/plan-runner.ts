@@ -1,18 +1,16 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, notFound, publicMessageOf } from '@incus/base/fault.js';
-import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
-import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { publicMessageOf } from '@incus/base/fault.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { EvacuationStep, InstancePlan, MovableInstance } from '@incus/scheduler/evacuation.js';
 import type { Caller } from '../../core/access/caller.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
-import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { Log } from '../../core/log.js';
 import { StoreOf } from '../../core/store.port.js';
-import { askedOf } from './asked-step.js';
+import { idsOf } from '../../projects/sets/workload-groups.js';
 import { Handovers } from './handovers.js';
-import { InstanceSteps } from './instance-steps.service.js';
 import { inLanes } from './plan-lanes.js';
+import { type MoveStep, planGroups, restartingMoveOf } from './plan-groups.js';
+import { StartOrder } from './start-order.js';
+import { StepRouter } from './step-router.js';
 
 /** What came of one instance. */
 export interface InstanceResult {
@@ -40,9 +38,8 @@ export interface PlanWatcher {
 export class PlanRunner {
   constructor(
     @StoreOf private readonly store: Store,
-    @ThisMemberOf private readonly thisMember: ThisMember,
-    @PeersOf private readonly peers: Peers,
-    @Inject(InstanceSteps) private readonly steps: InstanceSteps,
+    @Inject(StepRouter) private readonly steps: StepRouter,
+    @Inject(StartOrder) private readonly order: StartOrder,
     @Inject(Handovers) private readonly handovers: Handovers,
     @Log private readonly log: Log,
   ) {}
@@ -55,11 +52,51 @@ export class PlanRunner {
     signal: AbortSignal,
   ): Promise<InstanceResult[]> {
     const results: InstanceResult[] = [];
-    await inLanes(plans, async (plan) => {
-      results.push(await this.runOne(caller, plan, watcher, signal));
+    const report = (...more: InstanceResult[]): void => {
+      results.push(...more);
       watcher.finished(results);
+    };
+    const groups = new Map(this.store.readNow((view) => planGroups(view, plans)).map((group) => [group[0], group]));
+    const firsts = plans.filter((plan) => groups.has(plan));
+    await inLanes(firsts, async (first) => {
+      const group = new Map(groups.get(first)?.map((plan) => [plan.instance.id, plan]));
+      const move = restartingMoveOf(first);
+      if (group.size > 1 && move !== undefined)
+        return report(...(await this.moveGroup(caller, [...group.values()], move, watcher, signal)));
+      const runPlan = async (id: number): Promise<void> => report(await this.runOne(caller, group.get(id) ?? first, watcher, signal));
+      return this.order.run([...group.keys()], runPlan, signal);
     });
     return results;
+  }
+
+  /** One step stops, moves and starts them all. */
+  private async moveGroup(
+    caller: Caller | undefined,
+    plans: readonly InstancePlan[],
+    { to }: MoveStep,
+    watcher: PlanWatcher,
+    signal: AbortSignal,
+  ): Promise<InstanceResult[]> {
+    const instances = plans.map(({ instance }) => instance);
+    const step: MoveStep = { kind: 'move', to, group: { ids: idsOf(instances) } };
+    let failure: string | undefined;
+    try {
+      signal.throwIfAborted();
+      for (const instance of instances) {
+        const { id, location, graceMs } = instance;
+        watcher.progress(progressOf(instance, step, location));
+        if (instance.isStartProtected === true) await this.steps.carryOut(caller, id, { kind: 'stop', graceMs }, signal);
+      }
+      await this.move(caller, instances, step, watcher, signal);
+    } catch (error) {
+      this.log.warn({ err: error, instances: instances.map(({ name }) => name) }, 'could not evacuate or restore a group of instances');
+      failure = publicMessageOf(error);
+    }
+    return plans.map(({ instance: { project, name, location }, reason }) =>
+      failure === undefined
+        ? { project, name, result: 'moved', location: to, reason }
+        : { project, name, result: 'failed', location, reason: failure },
+    );
   }
 
   private async runOne(caller: Caller | undefined, plan: InstancePlan, watcher: PlanWatcher, signal: AbortSignal): Promise<InstanceResult> {
@@ -72,8 +109,8 @@ export class PlanRunner {
       for (const step of steps) {
         signal.throwIfAborted();
         watcher.progress(progressOf(instance, step, location));
-        if (step.kind === 'move') await this.move(caller, instance, step, watcher, signal);
-        else await this.carryOut(caller, instance.id, step, signal);
+        if (step.kind === 'move') await this.move(caller, [instance], step, watcher, signal);
+        else await this.steps.carryOut(caller, instance.id, step, signal);
         if (step.kind === 'move') location = step.to;
         isStopped = step.kind === 'stop' || (isStopped && step.kind !== 'start');
       }
@@ -87,44 +124,29 @@ export class PlanRunner {
 
   private async move(
     caller: Caller | undefined,
-    instance: MovableInstance,
-    step: Extract<EvacuationStep, { kind: 'move' }>,
+    instances: readonly MovableInstance[],
+    step: MoveStep,
     watcher: PlanWatcher,
     signal: AbortSignal,
   ): Promise<void> {
-    await watcher.leaving?.(instance);
+    for (const instance of instances) await watcher.leaving?.(instance);
     try {
-      await this.carryOut(caller, instance.id, step, signal);
+      await this.steps.carryOut(caller, instances[0]?.id ?? 0, step, signal);
     } catch (error) {
-      await watcher.stayed?.(instance);
+      for (const instance of instances) await watcher.stayed?.(instance);
       throw error;
     }
-    await watcher.arrived?.(instance);
+    for (const instance of instances) await watcher.arrived?.(instance);
   }
 
   /** It was stopped for a move that did not come about. @returns What to add to the reason. */
   private async startAgain(caller: Caller | undefined, instance: MovableInstance): Promise<string> {
     try {
-      await this.carryOut(caller, instance.id, { kind: 'start' }, new AbortController().signal);
+      await this.steps.carryOut(caller, instance.id, { kind: 'start' }, new AbortController().signal);
       return '';
     } catch (error) {
       return `; restart failed: ${publicMessageOf(error)}`;
     }
-  }
-
-  /** Carries out one step on the member that has the instance. @throws Fault */
-  async carryOut(caller: Caller | undefined, id: number, step: EvacuationStep, signal: AbortSignal): Promise<void> {
-    const instance = await this.store.read((view) => findInstanceById(view, id));
-    if (instance === undefined) throw notFound('Instance not found');
-    if (instance.nodeId === this.thisMember.id) return this.steps.carryOut(caller, id, step, signal);
-    const node = this.peers.find(instance.nodeId);
-    if (node === undefined || !this.peers.isReachable(node))
-      throw new Fault('unavailable', `Cluster member "${instance.location}" cannot be reached`);
-    await this.elsewhere(caller, node, id, step);
-  }
-
-  private async elsewhere(caller: Caller | undefined, node: NodeRecord, id: number, step: EvacuationStep): Promise<void> {
-    await this.peers.ended(node, await this.peers.call(node, 'instanceStep', askedOf(id, step), { caller }), caller);
   }
 }
 

@@ -16,13 +16,13 @@ interface WithReplicas {
 }
 
 /** A replicated instance prefers the members that keep its copies. Its local custom volumes can follow it only there. */
-export function withReplicas(view: View, instance: InstanceRecord): WithReplicas {
-  const plain = withDependents(view, instance);
+export function withReplicas(view: View, instance: InstanceRecord, group: readonly number[] = []): WithReplicas {
+  const plain = withDependents(view, instance, group);
   if (replicationEntries(instance.expandedConfig).length === 0) return plain;
   const plan = planReplication(view, instance, isSharedPool);
-  const preferred = plan.targets.filter(({ id }) => volumeObstacle(view, plan, id) === undefined).map(({ name }) => name);
+  const preferred = plan.targets.filter(({ id }) => volumeObstacle(view, plan, id, group) === undefined).map(({ name }) => name);
   if (preferred.length === 0) return plain;
-  if (plan.volumes.length === 1) return { ...plain, limits: { preferred } };
+  if (plan.volumes.length === 1 && plan.shared.length === 0) return { ...plain, limits: { preferred } };
   const following = new Set(volumeDisks(instance.expandedDevices).map(([name]) => name));
   const others = listNodes(view).filter(({ name }) => !preferred.includes(name));
   return {
@@ -32,12 +32,12 @@ export function withReplicas(view: View, instance: InstanceRecord): WithReplicas
 }
 
 /** Dependent volumes are moved with a root volume that is on a local pool, to a member where their names are free. */
-function withDependents(view: View, instance: InstanceRecord): WithReplicas {
+function withDependents(view: View, instance: InstanceRecord, group: readonly number[]): WithReplicas {
   const { expandedDevices } = instance;
   const plan = dependentDisks(expandedDevices).length === 0 ? undefined : planReplication(view, instance, isSharedPool);
   if (plan === undefined || plan.volumes.length === 0) return { devices: expandedDevices, limits: {} };
   const unfit = listNodes(view).flatMap(({ id, name }) => {
-    const obstacle = id === instance.nodeId ? undefined : volumeObstacle(view, plan, id);
+    const obstacle = id === instance.nodeId ? undefined : volumeObstacle(view, plan, id, group);
     return obstacle === undefined ? [] : [[name, `cannot take its volumes: ${obstacle}`] as const];
   });
   return {

@@ -1,10 +1,22 @@
 import { quote } from '@incus/api/values/go-text.js';
-import { findInheritance, inheritCopy, type Switch } from '@incus/db/repositories/replication/failovers.repository.js';
+import {
+  dropUnreachedVolumes,
+  findInheritance,
+  type Inheritance,
+  inheritCopy,
+  type Switch,
+} from '@incus/db/repositories/replication/failovers.repository.js';
 import { patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { planReplication, replicatedInstances, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
+import {
+  completeCopies,
+  planReplication,
+  replicatedInstances,
+  type ReplicationPlan,
+} from '@incus/db/repositories/replication/replication-plans.js';
 import type { Tx, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { groupOf, idsOf, inGroups } from '../../projects/sets/workload-groups.js';
 
 /**
  * A forced removal deletes the instances of a member, and with them their copies, which may be all that is left of them. So each
@@ -13,22 +25,39 @@ import { isSharedPool } from '@incus/drivers/storage/registry.js';
  */
 export async function inheritCopies(tx: Tx, node: NodeRecord, change: Pick<Switch, 'at' | 'key'>): Promise<string[]> {
   const notices: string[] = [];
-  for (const plan of plansOn(tx, node)) {
-    const { instance } = plan;
-    const subject = `Instance ${quote(instance.name)} in project ${quote(instance.project)}`;
-    const inheritance = findInheritance(tx, plan);
-    if (inheritance === undefined) {
-      notices.push(`${subject} had no usable copy, and was deleted`);
-      continue;
-    }
-    const { to, takenAt } = await inheritCopy(tx, { ...change, plan }, inheritance);
-    patchInstanceConfig(tx, instance.id, { 'volatile.last_state.power': 'STOPPED' });
-    notices.push(`${subject} is now on ${quote(to)}, as it was at ${takenAt}. Start it when you are sure that ${quote(node.name)} is off`);
-    for (const { name, pool } of inheritance.missing)
-      notices.push(`${subject} has lost its disk of volume ${quote(name)} in pool ${quote(pool)}, which did not come with its copy`);
-  }
+  const groups = inGroups(plansOn(tx, node), ({ instance }) => idsOf(groupOf(tx, instance)));
+  for (const group of groups) notices.push(...(await inheritGroup(tx, group, change)));
   return notices;
 }
+
+async function inheritGroup(tx: Tx, group: readonly ReplicationPlan[], change: Pick<Switch, 'at' | 'key'>): Promise<string[]> {
+  const notices: string[] = [];
+  const holders = group.map((plan) => completeCopies(plan).map(({ nodeId }) => nodeId)).filter((ids) => ids.length > 0);
+  const common = holders[0]?.find((id) => holders.every((ids) => ids.includes(id)));
+  const inherited = new Map<ReplicationPlan, Inheritance>();
+  for (const plan of group) {
+    const { instance } = plan;
+    const inheritance = findInheritance(tx, plan, common);
+    if (inheritance === undefined) {
+      notices.push(`${subjectOf(plan)} had no usable copy, and was deleted`);
+      continue;
+    }
+    const { from, to, takenAt } = await inheritCopy(tx, { ...change, plan }, inheritance);
+    patchInstanceConfig(tx, instance.id, { 'volatile.last_state.power': 'STOPPED' });
+    notices.push(
+      `${subjectOf(plan)} is now on ${quote(to)}, as it was at ${takenAt}. Start it when you are sure that ${quote(from)} is off`,
+    );
+    inherited.set(plan, inheritance);
+  }
+  for (const [plan, { missing }] of inherited)
+    for (const { name, pool } of [...missing, ...dropUnreachedVolumes(tx, plan)])
+      notices.push(
+        `${subjectOf(plan)} has lost its disk of volume ${quote(name)} in pool ${quote(pool)}, which did not come with its copy`,
+      );
+  return notices;
+}
+
+const subjectOf = ({ instance }: ReplicationPlan): string => `Instance ${quote(instance.name)} in project ${quote(instance.project)}`;
 
 /** Call before the first step of a removal. @throws Fault `conflict` that names what is in the way of a copy */
 export function requireInheritable(view: View, node: NodeRecord): void {

@@ -73,6 +73,7 @@ export interface AskedStep {
   readonly kind: string;
   readonly grace_ms: number;
   readonly to: string;
+  readonly group?: number[] | undefined;
 }
 
 /** Only the compiler looks at `of`. */
@@ -293,7 +294,7 @@ export const INTERNAL_CALLS = {
   startObstacles: {
     method: 'POST',
     path: '/internal/cluster/instances/start-obstacles',
-    request: z.object({ ids: z.array(integer) }),
+    request: z.object({ ids: z.array(integer), only_data: z.boolean().optional() }),
     reply: json<Readonly<Record<string, string>>>(),
     isRepeatable: true,
   },
@@ -331,7 +332,13 @@ export const INTERNAL_CALLS = {
   instanceStep: {
     method: 'POST',
     path: '/internal/cluster/instances/step',
-    request: z.object({ instance: integer, kind: text, grace_ms: integer, to: text }) satisfies z.ZodType<AskedStep>,
+    request: z.object({
+      instance: integer,
+      kind: text,
+      grace_ms: integer,
+      to: text,
+      group: z.array(integer).optional(),
+    }) satisfies z.ZodType<AskedStep>,
     reply: operation,
     isRepeatable: false,
   },

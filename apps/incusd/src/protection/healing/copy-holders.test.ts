@@ -41,13 +41,15 @@ afterAll(async () => {
 async function chosen(interval: string, enforcement: string, member?: string, degraded?: string): Promise<string> {
   const keys = { 'replication.interval': interval, 'placement.enforcement': enforcement };
   await store.transaction(async (tx) => patchInstanceConfig(tx, getInstance(tx, 'default', 'web').id, keys));
-  const failovers = new Failovers(store, new PlacementFacts({} as never, { name: 'b' } as never), pino({ level: 'silent' }));
+  const failovers = new Failovers(store, new PlacementFacts({} as never, { name: 'b' } as never), {} as never, pino({ level: 'silent' }));
   const candidates = ['b', 'c'].map((name) => ({
     ...{ name, unavailable: undefined, scheduler: 'all', groups: [], architectures: [2], instanceCount: 0 },
     ...{ pools: new Set(['pool']), networks: new Set<string>() },
     stalled: name === degraded ? [{ kind: 'mount', name: '/nas' }] : [],
   }));
-  return store.readNow((view) => failovers.choose(view, planOf(view), { member, isLost: true }, candidates).name);
+  return store.readNow(
+    (view) => failovers.choose(view, planOf(view), [planOf(view)], { member, isLost: true, obstacleOn: () => undefined }, candidates).name,
+  );
 }
 
 test('a preferred rule takes an older copy only if that is within one interval of the newest', async () => {

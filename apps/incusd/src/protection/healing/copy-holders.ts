@@ -1,9 +1,15 @@
 import { pastMs } from '@incus/base/clock.js';
 import { REPLICATION_MAX_AGE } from '@incus/api/instances/replication.js';
-import { replicationIntervalMs, replicationMaxAgeMs } from '@incus/api/instances/replication-config.js';
+import { replicationMaxAgeMs } from '@incus/api/instances/replication-config.js';
 import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { completeCopies, isFinal, planReplication, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
+import {
+  completeCopies,
+  isFinal,
+  planReplication,
+  type ReplicationPlan,
+  updateIntervalMs,
+} from '@incus/db/repositories/replication/replication-plans.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { Labelled, Layout } from '@incus/scheduler/layout.js';
@@ -14,6 +20,22 @@ import { whyOwnerIsAwaited } from './absent-owner.js';
 export const holdersOf = (plan: ReplicationPlan): NodeRecord[] =>
   completeCopies(plan).flatMap(({ nodeId }) => plan.targets.find(({ id }) => id === nodeId) ?? []);
 
+/** The instant of the group's oldest copy on a member. */
+const oldestCopyMs = (group: readonly ReplicationPlan[], node: NodeRecord | undefined): number =>
+  Math.min(...group.map((plan) => Date.parse(completeCopies(plan).find(({ nodeId }) => nodeId === node?.id)?.takenAt ?? '')));
+
+/** The members that are holders for each instance of a group, newest copies first. */
+export function commonHolders(group: readonly ReplicationPlan[]): NodeRecord[] {
+  const [first = [], ...others] = group.map(holdersOf);
+  return first
+    .filter((node) => others.every((holders) => holders.some(({ id }) => id === node.id)))
+    .sort((a, b) => oldestCopyMs(group, b) - oldestCopyMs(group, a));
+}
+
+/** The instances of the group whose copies hold a volume of this one. */
+export const carriersOf = (plan: ReplicationPlan, group: readonly ReplicationPlan[]): ReplicationPlan[] =>
+  group.filter(({ instance: { id } }) => id === plan.instance.id || plan.shared.some(({ carrierId }) => carrierId === id));
+
 /** How much of its changes the copy on a member lacks if the instance ends at this time. */
 export function lossMs(view: View, plan: ReplicationPlan, nodeId: number, lostAtMs: number): number {
   const copy = completeCopies(plan).find((one) => one.nodeId === nodeId);
@@ -22,10 +44,16 @@ export function lossMs(view: View, plan: ReplicationPlan, nodeId: number, lostAt
 }
 
 /** Why healing must not start the copy on a member without asking. */
-export function needsConsent(view: View, plan: ReplicationPlan, nodeId: number, lostAtMs: number): string | undefined {
+export function needsConsent(
+  view: View,
+  plan: ReplicationPlan,
+  nodeId: number,
+  lostAtMs: number,
+  group: readonly ReplicationPlan[] = [plan],
+): string | undefined {
   const { instance } = plan;
   const awaited = whyOwnerIsAwaited(view, instance, completeCopies(plan).find((one) => one.nodeId === nodeId)?.mark ?? '');
-  const isOld = lossMs(view, plan, nodeId, lostAtMs) > replicationMaxAgeMs(instance.expandedConfig);
+  const isOld = carriersOf(plan, group).some((one) => lossMs(view, one, nodeId, lostAtMs) > replicationMaxAgeMs(instance.expandedConfig));
   return isOld ? `its copy is older than ${REPLICATION_MAX_AGE}` : awaited;
 }
 
@@ -36,17 +64,16 @@ export function needsConsent(view: View, plan: ReplicationPlan, nodeId: number, 
  */
 export function rankedHolders(
   view: View,
-  plan: ReplicationPlan,
+  group: readonly ReplicationPlan[],
   instance: Labelled | undefined,
   layout: Layout,
   degraded: readonly string[] = [],
 ): NodeRecord[] {
-  const holders = holdersOf(plan);
-  const taken = portObstacles(view, plan.instance);
+  const holders = commonHolders(group);
+  const taken = new Set(group.flatMap((plan) => [...portObstacles(view, plan.instance).keys()]));
   if (instance === undefined && degraded.length === 0 && taken.size === 0) return holders;
-  const takenMs = (node: NodeRecord | undefined): number =>
-    Date.parse(completeCopies(plan).find(({ nodeId }) => nodeId === node?.id)?.takenAt ?? '');
-  const oldestMs = takenMs(holders[0]) - replicationIntervalMs(plan.instance.expandedConfig);
+  const takenMs = (node: NodeRecord | undefined): number => oldestCopyMs(group, node);
+  const oldestMs = takenMs(holders[0]) - Math.min(...group.map(updateIntervalMs));
   const followers = (instance === undefined ? [] : layout.others(instance)).flatMap(({ project, name, rule, standing }) => {
     const tie = [instance?.rule, rule].find((one) => one?.policy === 'together' && one.isRequired);
     if (tie === undefined || standing !== 'leaving') return [];

@@ -7,31 +7,26 @@ import { EXEMPT, findFence } from '@incus/db/repositories/cluster/nodes-leases.r
 import { type NodeRecord, nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findFailover } from '@incus/db/repositories/replication/failovers.repository.js';
-import {
-  failoverObstacle,
-  planReplication,
-  replicatedInstances,
-  type ReplicationPlan,
-} from '@incus/db/repositories/replication/replication-plans.js';
+import { failoverObstacle, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { Candidate } from '@incus/scheduler/placement.js';
 import { clock } from '../../core/clock.js';
 import { mayLeaveMember } from '../../cluster/evacuation/movable-instances.js';
 import { PlacementFacts } from '../../instances/core/placement-facts.js';
 import { isStartProtected } from '../../instances/core/security-keys.js';
 import { keepsQuorumWithout } from '../../core/member/fault-tolerance.js';
-import { staysWithMember } from '../replication/core/replication-status.js';
 import { StoreOf } from '../../core/store.port.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { acrossCuts } from '../../core/member/cut-links.js';
-import { holdersOf, lossMs, needsConsent } from './copy-holders.js';
+import { carriersOf, holdersOf, lossMs, needsConsent } from './copy-holders.js';
 import { Failovers } from './failovers.js';
-import { MemberHealing, targetOf } from './member-healing.js';
 import { sharedInstances } from './shared-roots.js';
 import { ABSENCE_MS, fencedByMs, healingThresholdMs } from './terms.js';
 import { leaseToAwaitMs, markOffAdvice } from './absent-owner.js';
+import type { Asker, ObstacleLookup } from './target-obstacles.js';
+import { type FailoverGroup, failoverGroupsOn, stayingIn, wordedFor } from './failover-groups.js';
+import { SharedFailovers, targetOf } from './shared-failovers.js';
 
 export const noFailover = (status: 'blocked' | 'none', reason: string): FailoverProtection => ({
   ...{ status, reason, member: '', loses_seconds: null, proven_at: null },
@@ -41,36 +36,39 @@ export const NO_COPY_YET = 'It has no complete copy';
 const STAYS_STOPPED = 'It stays stopped there, because security.protection.start is set';
 const HEALING_OFF = noFailover('none', 'cluster.healing_threshold is not set');
 
+/** @returns The member for the group, or why there is none. */
+type Choose = (plan: ReplicationPlan, unaskedAtMs: number | undefined) => NodeRecord | string;
+
 /** A dry run of healing: what would become of the instances of a member if it were lost now. It decides with the same code. */
 @Injectable()
 export class FailoverPlans {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(Failovers) private readonly failovers: Failovers,
-    @Inject(MemberHealing) private readonly healing: MemberHealing,
+    @Inject(SharedFailovers) private readonly shared: SharedFailovers,
     @Inject(PlacementFacts) private readonly facts: PlacementFacts,
     @PeersOf private readonly peers: Peers,
   ) {}
 
   /** @returns By ID, for the instances that are replicated or on a shared pool. */
-  async of(node: NodeRecord): Promise<Map<number, FailoverProtection>> {
+  async of(node: NodeRecord, asker: Asker): Promise<Map<number, FailoverProtection>> {
     const common = this.obstacleOf(node);
-    const found = this.store.readNow((view) => {
-      const plans = replicatedInstances(view, node.id).map((instance) => planReplication(view, instance, isSharedPool));
-      const candidates = plans.length === 0 || common !== undefined ? [] : this.facts.candidates(view);
-      return new Map(
-        plans.map((plan) => [
-          plan.instance.id,
-          {
-            ...(common ?? this.withCuts(plan, this.ofCopies(view, plan, candidates))),
-            proven_at: findFailover(view, plan.instance.id)?.at ?? null,
-          },
-        ]),
-      );
+    const groups = this.store.readNow((view) => failoverGroupsOn(view, node.id));
+    const obstacleOn = await this.failovers.askTargets(common === undefined ? groups : [], asker);
+    const found = new Map<number, FailoverProtection>();
+    this.store.readNow((view) => {
+      const candidates = groups.length === 0 || common !== undefined ? [] : this.facts.candidates(view);
+      for (const group of groups) {
+        const choose = this.chooser(view, group, candidates, obstacleOn);
+        for (const plan of group) {
+          const outlook = common ?? this.withCuts(plan, this.ofCopies(view, plan, group, choose));
+          found.set(plan.instance.id, { ...outlook, proven_at: findFailover(view, plan.instance.id)?.at ?? null });
+        }
+      }
     });
     const shared = this.store.readNow((view) => [...sharedInstances(view, node.id)].flatMap((id) => findInstanceById(view, id) ?? []));
-    const planned = common === undefined ? await this.healing.planShared(node).catch(publicMessageOf) : [];
-    const byId = new Map(typeof planned === 'string' ? [] : planned.map((plan) => [plan.instance.id, plan]));
+    const planned = common === undefined ? await this.shared.plan(node, asker).catch(publicMessageOf) : [];
+    const byId = new Map(typeof planned === 'string' ? [] : planned.flat().map((plan) => [plan.instance.id, plan]));
     for (const instance of shared) {
       const plan = byId.get(instance.id);
       const [member, reason] = plan === undefined ? [undefined, typeof planned === 'string' ? planned : ''] : [targetOf(plan), plan.reason];
@@ -136,26 +134,37 @@ export class FailoverPlans {
     return { ...found, reason: [found.reason, ...notes].filter(Boolean).join('. ') };
   }
 
-  private ofCopies(view: View, plan: ReplicationPlan, candidates: Candidate[]): FailoverProtection {
-    if (holdersOf(plan).length === 0) return noFailover('blocked', failoverObstacle(view, plan) ?? NO_COPY_YET);
-    const fence = findFence(view, plan.instance.nodeId);
-    const lostAtMs = fence === undefined ? clock.nowMs() : Date.parse(fence.fencedAt);
-    const choose = (unaskedAtMs: number | undefined): NodeRecord | string => {
+  /** A member that will do for one instance does for its whole group, so it is looked for once. */
+  private chooser(view: View, group: FailoverGroup, candidates: Candidate[], obstacleOn: ObstacleLookup): Choose {
+    const chosen = new Map<boolean, NodeRecord>();
+    return (plan, unaskedAtMs) => {
+      const isByHand = unaskedAtMs === undefined;
+      const choice = { member: undefined, isLost: true, unaskedAtMs, obstacleOn };
       try {
-        return this.failovers.choose(view, plan, { member: undefined, isLost: true, unaskedAtMs }, candidates);
+        const node = chosen.get(isByHand) ?? this.failovers.choose(view, plan, group, choice, candidates);
+        chosen.set(isByHand, node);
+        return node;
       } catch (error) {
         return publicMessageOf(error);
       }
     };
-    const unasked = staysWithMember(plan.instance) ? 'cluster.evacuate keeps it on its member' : choose(lostAtMs);
-    const target = typeof unasked === 'string' ? choose(undefined) : unasked;
+  }
+
+  private ofCopies(view: View, plan: ReplicationPlan, group: FailoverGroup, choose: Choose): FailoverProtection {
+    if (holdersOf(plan).length === 0) return noFailover('blocked', failoverObstacle(view, plan) ?? NO_COPY_YET);
+    const fence = findFence(view, plan.instance.nodeId);
+    const lostAtMs = fence === undefined ? clock.nowMs() : Date.parse(fence.fencedAt);
+    const staying = stayingIn(group);
+    const unasked =
+      staying === undefined ? choose(plan, lostAtMs) : wordedFor(plan.instance, staying, 'cluster.evacuate keeps it on its member');
+    const target = typeof unasked === 'string' ? choose(plan, undefined) : unasked;
     if (typeof target === 'string') return noFailover('blocked', target);
-    const lostMs = lossMs(view, plan, target.id, lostAtMs);
+    const lostMs = Math.max(...carriersOf(plan, group).map((one) => lossMs(view, one, target.id, lostAtMs)));
     return {
       status: typeof unasked === 'string' ? 'manual' : 'automatic',
       member: target.name,
       loses_seconds: lostMs === Infinity ? null : Math.ceil(lostMs / 1000),
-      reason: typeof unasked === 'string' ? (needsConsent(view, plan, target.id, lostAtMs) ?? unasked) : '',
+      reason: typeof unasked === 'string' ? (needsConsent(view, plan, target.id, lostAtMs, group) ?? unasked) : '',
       proven_at: null,
     };
   }

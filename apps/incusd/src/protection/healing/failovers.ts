@@ -1,23 +1,18 @@
-import { randomBytes } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { recordOrigin } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
-import { failOver, type FailoverRecord } from '@incus/db/repositories/replication/failovers.repository.js';
+import { failOverAll } from '@incus/db/repositories/replication/failovers.repository.js';
 import { isExempt } from '@incus/db/repositories/cluster/lease-exemptions.repository.js';
 import { EXEMPT, type FenceRecord } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import {
-  failoverObstacle,
-  planReplication,
-  replicatedInstances,
-  type ReplicationPlan,
-  volumeObstacle,
-} from '@incus/db/repositories/replication/replication-plans.js';
+import { failoverObstacle, type ReplicationPlan, shownTo, volumeObstacle } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { isSharedPool } from '@incus/drivers/storage/registry.js';
-import { labelledOf } from '@incus/scheduler/layout.js';
-import { isDegraded, place } from '@incus/scheduler/placement.js';
+import { type Labelled, labelledOf } from '@incus/scheduler/layout.js';
+import { type Candidate, isDegraded, place } from '@incus/scheduler/placement.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { REPLICATION_MEMBERS } from '@incus/api/instances/replication.js';
 import { clock } from '../../core/clock.js';
 import { eventOf } from '../../instances/core/instance-events.js';
 import { PlacementFacts } from '../../instances/core/placement-facts.js';
@@ -26,21 +21,21 @@ import type { Caller } from '../../core/access/caller.js';
 import { Log } from '../../core/log.js';
 import { failoverMessage, lostSeconds } from '../replication/core/failover-message.js';
 import { planOn } from '../replication/core/own-plan.js';
-import { staysWithMember } from '../replication/core/replication-status.js';
 import { StoreOf } from '../../core/store.port.js';
-import { holdersOf, needsConsent, rankedHolders } from './copy-holders.js';
+import { commonHolders, holdersOf, needsConsent, rankedHolders } from './copy-holders.js';
 import { isUnanswered } from '../../core/member/unanswered.js';
 import { portObstacles } from '../../instances/placement/taken-ports.js';
+import { idsOf, isMeantToRun } from '../../projects/sets/workload-groups.js';
+import { type Asker, type ObstacleLookup, TargetObstacles } from './target-obstacles.js';
+import { type FailoverGroup, failoverGroupOf, failoverGroupsOn, instancesOf, stayingIn, wordedFor } from './failover-groups.js';
 
-const ran = ({ instance }: ReplicationPlan): boolean => instance.config['volatile.last_state.power'] === 'RUNNING';
+const ran = (group: FailoverGroup): boolean => instancesOf(group).some(isMeantToRun);
 
-/** The instances of a member that healing starts from a copy. */
-export const healable = (view: View, node: NodeRecord): ReplicationPlan[] =>
-  replicatedInstances(view, node.id)
-    .filter((instance) => !staysWithMember(instance))
-    .map((instance) => planReplication(view, instance, isSharedPool))
-    .filter((plan) => holdersOf(plan).length > 0)
-    // A volume of two instances goes with the one that ran.
+/** The groups of a member that healing starts from their copies. */
+export const healable = (view: View, node: NodeRecord): FailoverGroup[] =>
+  failoverGroupsOn(view, node.id)
+    .filter((group) => stayingIn(group) === undefined && commonHolders(group).length > 0)
+    // A block volume of two instances goes with the one that ran.
     .sort((a, b) => Number(ran(b)) - Number(ran(a)));
 
 interface Choice {
@@ -50,9 +45,11 @@ interface Choice {
   readonly isLost: boolean;
   /** Set for healing, which starts only copies that are recent enough at this time. */
   readonly unaskedAtMs?: number | undefined;
+  /** From {@link Failovers.askTargets}. */
+  readonly obstacleOn: ObstacleLookup;
 }
 
-interface Taking {
+interface Taking extends Pick<Choice, 'obstacleOn'> {
   readonly caller?: Caller;
   /** Undefined: the one with the newest copy. */
   readonly member?: string | undefined;
@@ -66,74 +63,133 @@ export class Failovers {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PlacementFacts) private readonly facts: PlacementFacts,
+    @Inject(TargetObstacles) private readonly obstacles: TargetObstacles,
     @Log private readonly log: Log,
   ) {}
 
-  /**
-   * The first of `rankedHolders` that can run the instance. A member that the user has named for it need not be open to the scheduler.
-   * @throws Fault `conflict` with the reason for each member
-   */
-  choose(view: View, plan: ReplicationPlan, { member, isLost, unaskedAtMs }: Choice, candidates = this.facts.candidates(view)): NodeRecord {
-    const { project, name, expandedConfig, expandedDevices: devices, architecture, location } = plan.instance;
-    const labelled = labelledOf(project, name, expandedConfig);
-    const wish = this.facts.wish(view, project, { devices, architectures: [architecture], group: '', labelled });
-    const layout = layoutFor(view, labelled);
-    if (isLost) layout.markLeaving(location);
-    const degraded = candidates.filter(isDegraded).map((one) => one.name);
-    // A user may rescue the instance of a lost member, and change its port afterwards.
-    const takenPorts = isLost && unaskedAtMs === undefined ? undefined : portObstacles(view, plan.instance);
-    const reasons: string[] = [];
-    for (const node of rankedHolders(view, plan, labelled, layout, degraded).filter((one) => member === undefined || one.name === member)) {
-      const own = candidates.filter((one) => one.name === node.name);
-      const reason =
-        place(own, { ...wish, takenPorts, isByHand: true }, layout).refused.get(node.name) ??
-        (isLost ? failoverObstacle : volumeObstacle)(view, plan, node.id) ??
-        (isLost && isExempt(view, plan.instance.id, plan.instance.nodeId) ? EXEMPT : undefined) ??
-        (unaskedAtMs === undefined ? undefined : needsConsent(view, plan, node.id, unaskedAtMs));
-      if (reason === undefined) return node;
-      reasons.push(`${node.name}: ${reason}`);
-    }
-    if (reasons.length > 0) throw conflict(`No copy of instance ${quote(name)} can be started. ${reasons.join('; ')}`);
-    const mayFallBack = isLost && plan.replicas.some(({ state }) => state === 'diverged');
-    const advice = `. Wait for ${quote(location)}. If it is gone for good, "incus cluster remove --force ${location}" goes back to the data from before the last failover`;
-    throw conflict(
-      `Instance ${quote(name)} has no complete copy${member === undefined ? '' : ` on ${quote(member)}`}${mayFallBack ? advice : ''}`,
-    );
+  /** A member that was not asked about an instance does not get it. */
+  async askTargets(groups: readonly FailoverGroup[], asker: Asker): Promise<ObstacleLookup> {
+    const arrivals = new Map(groups.flat().map((plan) => [plan.instance.id, { instance: plan.instance, targets: holdersOf(plan) }]));
+    const obstacleOn = await this.obstacles.of([...arrivals.values()], asker);
+    return (nodeId, id) =>
+      arrivals.get(id)?.targets.some((node) => node.id === nodeId) === true
+        ? obstacleOn(nodeId, id)
+        : 'Its copy has just changed. Try again';
   }
 
-  /** The caller has waited until the member's lease is over. @throws Fault `conflict` when the member is back */
-  async take(fence: FenceRecord, id: number, { caller, member, isHealing }: Taking): Promise<FailoverRecord> {
-    const change = { at: clock.timestamp(), key: randomBytes(8).toString('hex') };
-    const candidates = this.store.readNow((view) => this.facts.candidates(view));
-    const unaskedAtMs = isHealing ? Date.parse(fence.fencedAt) : undefined;
-    const { instance, failover } = await this.store.transaction(async (tx) => {
-      const plan = planOn(tx, id, fence.nodeId);
-      const record = await failOver(tx, fence, {
-        ...change,
-        plan,
-        toNodeId: this.choose(tx, plan, { member, isLost: true, unaskedAtMs }, candidates).id,
+  /**
+   * The first of `rankedHolders` that can run the whole group. A member that the user has named need not be open to the scheduler.
+   * @param plan The instance of the group that an error is worded for.
+   * @throws Fault `conflict` with the reason for each member
+   */
+  choose(view: View, plan: ReplicationPlan, group: FailoverGroup, choice: Choice, candidates = this.facts.candidates(view)): NodeRecord {
+    const { instance } = plan;
+    // Each instance of the group must come to the same member.
+    const [oldest = instance] = instancesOf(group).sort((a, b) => a.id - b.id);
+    const { labelled, layout } = rulesOf(view, oldest, group, choice);
+    const degraded = candidates.filter(isDegraded).map((one) => one.name);
+    const reasons: string[] = [];
+    for (const node of rankedHolders(view, group, labelled, layout, degraded).filter(({ name }) => name === (choice.member ?? name))) {
+      const refusals = group.flatMap((one) => {
+        const reason = this.refusalOf(view, one, group, node, choice, candidates);
+        return reason === undefined ? [] : wordedFor(instance, one.instance, reason);
       });
-      if (isHealing) recordOrigin(tx, id, fence.nodeId);
-      const context = { from: record.from, to: record.to, copy_taken_at: record.takenAt, lost_seconds: lostSeconds(record) };
-      tx.emit(eventOf(caller, 'instance-failed-over', plan.instance, context));
-      return { instance: plan.instance, failover: record };
+      if (refusals.length === 0) return node;
+      reasons.push(`${node.name}: ${refusals[0]}`);
+    }
+    if (reasons.length === 0) throw conflict(whyNoHolder(plan, group, choice));
+    throw conflict(`No copy of instance ${quote(instance.name)} can be started. ${reasons.join('; ')}`);
+  }
+
+  /**
+   * Takes the instance and its group in one transaction. The caller has waited until the member's lease is over.
+   * @returns The instances as they were. @throws Fault `conflict` when the member is back
+   */
+  async take(fence: FenceRecord, id: number, { caller, member, isHealing, obstacleOn }: Taking): Promise<InstanceRecord[]> {
+    const at = clock.timestamp();
+    const seed = randomBytes(8).toString('hex');
+    const candidates = this.store.readNow((view) => this.facts.candidates(view));
+    const choice = { member, obstacleOn, isLost: true, unaskedAtMs: isHealing ? Date.parse(fence.fencedAt) : undefined };
+    const taken = await this.store.transaction(async (tx) => {
+      const own = planOn(tx, id, fence.nodeId);
+      const group = failoverGroupOf(tx, own);
+      const toNodeId = this.choose(tx, own, group, choice, candidates).id;
+      const switches = group.map((plan) => ({ plan, toNodeId, at, key: keyOf(seed, plan.instance) }));
+      const records = await failOverAll(tx, fence, switches);
+      for (const [instance, record] of records) {
+        if (isHealing) recordOrigin(tx, instance.id, fence.nodeId);
+        const context = { from: record.from, to: record.to, copy_taken_at: record.takenAt, lost_seconds: lostSeconds(record) };
+        tx.emit(eventOf(caller, 'instance-failed-over', instance, context));
+      }
+      return records;
     });
-    this.log.warn({ instance: instance.name, project: instance.project, lostSeconds: lostSeconds(failover) }, failoverMessage(failover));
-    return failover;
+    for (const [{ name, project }, failover] of taken)
+      this.log.warn({ instance: name, project, lostSeconds: lostSeconds(failover) }, failoverMessage(failover));
+    return [...taken.keys()];
   }
 
   /** @returns The IDs of the instances that were taken, and whether these are all. */
   async takeAll(node: NodeRecord, fence: FenceRecord): Promise<{ readonly taken: ReadonlySet<number>; readonly isComplete: boolean }> {
-    const [plans, taken] = [this.store.readNow((view) => healable(view, node)), new Set<number>()];
-    for (const { instance } of plans) {
+    const groups = this.store.readNow((view) => healable(view, node));
+    const obstacleOn = await this.askTargets(groups, 'healing');
+    const taken = new Set<number>();
+    for (const { instance } of groups.flatMap((group) => group.slice(0, 1))) {
       try {
-        await this.take(fence, instance.id, { isHealing: true });
-        taken.add(instance.id);
+        for (const { id } of await this.take(fence, instance.id, { isHealing: true, obstacleOn })) taken.add(id);
       } catch (error) {
         if (isUnanswered(error)) throw error;
         this.log.warn({ instance: instance.name, reason: messageOf(error) }, 'instance of a lost member not restarted elsewhere');
       }
     }
-    return { taken, isComplete: taken.size === plans.length };
+    return { taken, isComplete: groups.flat().every(({ instance }) => taken.has(instance.id)) };
+  }
+
+  private refusalOf(
+    view: View,
+    plan: ReplicationPlan,
+    group: FailoverGroup,
+    node: NodeRecord,
+    choice: Choice,
+    candidates: readonly Candidate[],
+  ): string | undefined {
+    const { id, nodeId, project, expandedDevices: devices, architecture } = plan.instance;
+    const { isLost, unaskedAtMs } = choice;
+    const { labelled, layout } = rulesOf(view, plan.instance, group, choice);
+    const wish = this.facts.wish(view, project, { devices, architectures: [architecture], group: '', labelled });
+    // A user may rescue the instance of a lost member, and change its port afterwards.
+    const takenPorts = isLost && unaskedAtMs === undefined ? undefined : portObstacles(view, plan.instance);
+    const own = candidates.filter(({ name }) => name === node.name);
+    return (
+      place(own, { ...wish, takenPorts, isByHand: true }, layout).refused.get(node.name) ??
+      (isLost ? failoverObstacle : volumeObstacle)(view, plan, node.id, idsOf(instancesOf(group))) ??
+      (isLost && isExempt(view, id, nodeId) ? EXEMPT : undefined) ??
+      choice.obstacleOn(node.id, id) ??
+      (unaskedAtMs === undefined ? undefined : needsConsent(view, plan, node.id, unaskedAtMs, group))
+    );
   }
 }
+
+const labelOf = ({ project, name, expandedConfig }: InstanceRecord): Labelled | undefined => labelledOf(project, name, expandedConfig);
+
+function rulesOf(view: View, instance: InstanceRecord, group: FailoverGroup, { isLost }: Choice) {
+  const labelled = labelOf(instance);
+  const layout = layoutFor(view, labelled);
+  if (isLost) layout.markLeaving(instance.location);
+  else for (const leaving of instancesOf(group).flatMap((one) => labelOf(one) ?? [])) layout.mark(leaving, 'leaving');
+  return { labelled, layout };
+}
+
+function whyNoHolder(plan: ReplicationPlan, group: FailoverGroup, { member, isLost }: Choice): string {
+  const { instance } = plan;
+  const subject = `Instance ${quote(instance.name)}`;
+  const lacking = [plan, ...group].find((one) => !holdersOf(one).some(({ name }) => name === (member ?? name)));
+  if (lacking === undefined)
+    return `${subject} fails over only together with others, and no member has copies of all. Give them the same ${REPLICATION_MEMBERS}`;
+  const who = lacking === plan ? subject : `${subject} fails over only together with ${shownTo(instance, lacking.instance)}, which`;
+  const mayFallBack = isLost && lacking.replicas.some(({ state }) => state === 'diverged');
+  const advice = `. Wait for ${quote(instance.location)}. If it is gone for good, "incus cluster remove --force ${instance.location}" goes back to the data from before the last failover`;
+  return `${who} has no complete copy${member === undefined ? '' : ` on ${quote(member)}`}${mayFallBack ? advice : ''}`;
+}
+
+/** Each row needs a key of its own, and a transaction gets its random values from outside. */
+const keyOf = (seed: string, { id }: InstanceRecord): string => createHash('sha256').update(`${seed}/${id}`).digest('hex').slice(0, 16);

@@ -6,6 +6,7 @@ import { OperationsModule } from '../../core/operations/operations.module.js';
 import { ReplicationModule } from '../replication/replication.module.js';
 import { ServerModule } from '../../server/server.module.js';
 import { StorageModule } from '../../storage/storage.module.js';
+import { DriversModule } from '../../instances/drivers/drivers.module.js';
 import { FenceRecovery } from './fence-recovery.js';
 import { HealingService } from './healing.service.js';
 import { HostWatchdog } from './host-watchdog.js';
@@ -38,9 +39,21 @@ import { OwnLease } from './own-lease.js';
 import { ColdStart } from './cold-start.js';
 import { OffMembers } from './off-members.js';
 import { OffMembersController } from './off-members.controller.js';
+import { SharedFailovers } from './shared-failovers.js';
+import { StartObstacles } from './start-obstacles.js';
+import { TargetObstacles } from './target-obstacles.js';
 
 @Module({
-  imports: [ClusterModule, EvacuationModule, InstancesModule, OperationsModule, ReplicationModule, ServerModule, StorageModule],
+  imports: [
+    ClusterModule,
+    DriversModule,
+    EvacuationModule,
+    InstancesModule,
+    OperationsModule,
+    ReplicationModule,
+    ServerModule,
+    StorageModule,
+  ],
   controllers: [FailoverController, LeasesController, OffMembersController, PoolAnswersController],
   providers: [
     AnnouncedRestart,
@@ -66,12 +79,15 @@ import { OffMembersController } from './off-members.controller.js';
     OrderlyShutdown,
     OwnLease,
     PoolEvacuation,
+    SharedFailovers,
     SharedInstances,
     SilentPools,
     StalledLease,
     StalledMembers,
+    StartObstacles,
+    TargetObstacles,
     VolumeSurrender,
   ],
-  exports: [FailoverPlans],
+  exports: [FailoverPlans, StartObstacles, TargetObstacles],
 })
 export class HealingModule {}

@@ -6,7 +6,6 @@ import { planReplication } from '@incus/db/repositories/replication/replication-
 import type { Store } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { Caller } from '../../core/access/caller.js';
-import { PlanRunner } from '../../cluster/evacuation/plan-runner.js';
 import { resourcesOf } from '../../instances/core/instance-resources.js';
 import { hostShutdownMs } from '../../instances/lifecycle/power-actions.js';
 import { checkTarget } from '../../core/member/member-targets.js';
@@ -19,7 +18,18 @@ import { FenceWait, requireLeaseMs } from './fence-wait.js';
 import { isStartProtected } from '../../instances/core/security-keys.js';
 import { may } from '../../core/access/authorizer.js';
 import { SERVER } from '../../core/access/entitlements.js';
+import { StepRouter } from '../../cluster/evacuation/step-router.js';
+import { demandMoves, idsOf } from '../../projects/sets/workload-groups.js';
 import { requireSilentHost } from './silent-host.js';
+import { type FailoverGroup, failoverGroupOf, instancesOf } from './failover-groups.js';
+import type { ObstacleLookup } from './target-obstacles.js';
+
+interface Loss {
+  readonly owner: NodeRecord;
+  readonly group: FailoverGroup;
+  readonly member: string | undefined;
+  readonly obstacleOn: ObstacleLookup;
+}
 
 /** `POST /1.0/x-replication/NAME/failover`: a move without loss if the instance's member answers, else a failover behind its fence. */
 @Injectable()
@@ -29,13 +39,13 @@ export class ManualFailover {
     @PeersOf private readonly peers: Peers,
     @Inject(Failovers) private readonly failovers: Failovers,
     @Inject(FenceWait) private readonly fences: FenceWait,
-    @Inject(PlanRunner) private readonly runner: PlanRunner,
+    @Inject(StepRouter) private readonly steps: StepRouter,
     @Inject(OperationsService) private readonly operations: OperationsService,
   ) {}
 
   /** @param member Empty: the one with the newest copy. @throws Fault before the operation is created */
   async begin(caller: Caller, name: string, member: string): Promise<Operation> {
-    const { instance, owner, target, isLost } = await this.store.read((view) => {
+    const { plan, group, owner, isLost } = await this.store.read((view) => {
       const found = getInstance(view, caller.project, name);
       checkTarget(view, caller, member);
       const node = getNode(view, found.location);
@@ -45,33 +55,45 @@ export class ManualFailover {
       const isReachable = this.peers.isReachable(node);
       if (!this.peers.isUp(node) && !may(caller, 'can_edit', SERVER))
         requireSilentHost(node.name, { isHostUp: this.peers.isHostUp(node), silentMs });
-      const plan = planReplication(view, found, isSharedPool);
-      const chosen = this.failovers.choose(view, plan, { member: member || undefined, isLost: !isReachable });
-      if (!isReachable) requireLeaseMs(view, node);
-      return { instance: found, owner: node, target: chosen, isLost: !isReachable };
+      const own = planReplication(view, found, isSharedPool);
+      const all = failoverGroupOf(view, own);
+      const others = instancesOf(all).filter(({ id }) => id !== found.id);
+      demandMoves(view, caller, others);
+      return { plan: own, group: all, owner: node, isLost: !isReachable };
     });
+    const { instance } = plan;
+    const choice = { member: member || undefined, isLost, obstacleOn: await this.failovers.askTargets([group], 'user') };
+    const target = this.store.readNow((view) => this.failovers.choose(view, plan, group, choice));
+    if (isLost) this.store.readNow((view) => requireLeaseMs(view, owner));
     return this.operations.begin(caller, {
       description: 'Failing over instance',
       project: instance.project,
       resources: resourcesOf(instance),
       run: (operation, signal) =>
         isLost
-          ? this.fromLost(caller, instance, { owner, member: member || undefined }, operation, signal)
-          : this.move(caller, instance, target.name, signal),
+          ? this.fromLost(caller, instance, { ...choice, owner, group }, operation, signal)
+          : this.move(caller, instance, instancesOf(group), target.name, signal),
     });
   }
 
   /** A move restarts a running instance, so a protected one is stopped first. */
-  private async move(caller: Caller, instance: InstanceRecord, to: string, signal: AbortSignal): Promise<void> {
-    if (isStartProtected(instance))
-      await this.runner.carryOut(caller, instance.id, { kind: 'stop', graceMs: hostShutdownMs(instance) }, signal);
-    await this.runner.carryOut(caller, instance.id, { kind: 'move', to, isRefresh: true }, signal);
+  private async move(
+    caller: Caller,
+    { id }: InstanceRecord,
+    all: readonly InstanceRecord[],
+    to: string,
+    signal: AbortSignal,
+  ): Promise<void> {
+    for (const one of all.filter(isStartProtected))
+      await this.steps.carryOut(caller, one.id, { kind: 'stop', graceMs: hostShutdownMs(one) }, signal);
+    const how = all.length > 1 ? { group: { ids: idsOf(all) } } : { isRefresh: true };
+    await this.steps.carryOut(caller, id, { kind: 'move', to, ...how }, signal);
   }
 
   private async fromLost(
     caller: Caller,
     instance: InstanceRecord,
-    { owner, member }: { readonly owner: NodeRecord; readonly member: string | undefined },
+    { owner, group, member, obstacleOn }: Loss,
     operation: Operation,
     signal: AbortSignal,
   ): Promise<void> {
@@ -81,8 +103,8 @@ export class ManualFailover {
     const now = await this.store.read((view) => findInstanceById(view, instance.id));
     if (now === undefined) throw new Fault('not-found', 'Instance not found');
     // Healing may have been faster.
-    if (now.nodeId === owner.id) await this.failovers.take(fence, instance.id, { caller, member, isHealing: false });
-    if (now.config['volatile.last_state.power'] === 'RUNNING' && !isStartProtected(now))
-      await this.runner.carryOut(caller, instance.id, { kind: 'start' }, signal);
+    if (now.nodeId === owner.id) await this.failovers.take(fence, instance.id, { caller, member, obstacleOn, isHealing: false });
+    const taken = this.store.readNow((view) => instancesOf(group).flatMap(({ id }) => findInstanceById(view, id) ?? []));
+    await this.steps.resume(caller, taken, signal);
   }
 }

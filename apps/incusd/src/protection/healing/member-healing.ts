@@ -1,24 +1,17 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict, Fault, messageOf } from '@incus/base/fault.js';
-import { recordOrigin } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
-import { type FenceRecord, findFence, takeInstance } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { Fault } from '@incus/base/fault.js';
+import { type FenceRecord, findFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { findNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type InstancePlan, type MovableInstance, withStartProtection } from '@incus/scheduler/evacuation.js';
+import { type MovableInstance, withStartProtection } from '@incus/scheduler/evacuation.js';
 import { MovableInstances } from '../../cluster/evacuation/movable-instances.js';
 import { PlanRunner } from '../../cluster/evacuation/plan-runner.js';
 import { lifecycleEvent } from '../../core/events/event-hub.js';
-import { requireMovePlacement } from '../../instances/core/placement-rules.js';
-import { Log } from '../../core/log.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { OperationsService } from '../../core/operations/operations.service.js';
 import { StoreOf } from '../../core/store.port.js';
 import { Failovers } from './failovers.js';
-import { sharedInstances } from './shared-roots.js';
-
-/** The member that healing gives the instance to. Undefined: it stays. */
-export const targetOf = ({ steps }: InstancePlan): string | undefined => steps.find((step) => step.kind === 'move')?.to;
+import { SharedFailovers } from './shared-failovers.js';
 
 /**
  * Starts the instances of a fenced member on other members. `HealingService` decides when that is safe. The state of the member does not
@@ -35,7 +28,7 @@ export class MemberHealing {
     @Inject(PlanRunner) private readonly runner: PlanRunner,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @Inject(Failovers) private readonly failovers: Failovers,
-    @Log private readonly log: Log,
+    @Inject(SharedFailovers) private readonly shared: SharedFailovers,
   ) {}
 
   /** @returns Whether nothing is left to do. */
@@ -58,21 +51,11 @@ export class MemberHealing {
     await this.operations.begin(undefined, { description: 'Healing cluster', project: '', run }).done;
   }
 
-  /** Where the member's instances on shared pools go if it is lost now. */
-  async planShared(node: NodeRecord): Promise<readonly InstancePlan[]> {
-    const shared = this.store.readNow((view) => sharedInstances(view, node.id));
-    if (shared.size === 0) return [];
-    const { instances, candidates } = await this.instances.of(node);
-    // Nothing of them runs any more, whatever was heard last.
-    const lost = instances.flatMap((one) => (shared.has(one.id) ? [{ ...one, isRunning: false, canMoveLive: false }] : []));
-    return (await this.instances.plan({ member: node.name, instances: lost, candidates, mode: 'auto', isResumed: true }, true)).plans;
-  }
-
   private async moveAll(operation: Operation, node: NodeRecord, fence: FenceRecord, signal: AbortSignal): Promise<boolean> {
     const { instances } = await this.instances.of(node);
     // These have the fewest members to choose from, so the others are placed with regard to them.
     const copies = await this.failovers.takeAll(node, fence);
-    const shared = await this.takeShared(node, fence);
+    const shared = await this.shared.takeAll(node, fence);
     // An instance that has failed over twice may still have its first member as its origin.
     const taken = instances.filter(({ id }) => copies.taken.has(id) || shared.taken.has(id));
     const earlier = await this.notStarted(node);
@@ -82,41 +65,6 @@ export class MemberHealing {
     const isComplete = copies.isComplete && shared.isComplete && fresh.length === due.length;
     if (isComplete && taken.length + due.length > 0) await this.announce(node, fence);
     return isComplete;
-  }
-
-  private async takeShared(
-    node: NodeRecord,
-    fence: FenceRecord,
-  ): Promise<{ readonly taken: ReadonlySet<number>; readonly isComplete: boolean }> {
-    const taken = new Set<number>();
-    let isComplete = true;
-    const giveUp = (instance: string | undefined, reason: string): void => {
-      isComplete = false;
-      this.log.warn({ instance, reason }, 'instance of a lost member not restarted elsewhere');
-    };
-    for (const plan of (await this.planShared(node).catch((error: unknown) => giveUp(undefined, messageOf(error)))) ?? []) {
-      const [{ id, name }, to] = [plan.instance, targetOf(plan)];
-      if (plan.isStranded === true) giveUp(name, plan.reason);
-      if (to === undefined) continue;
-      await this.take(fence, id, to).then(
-        () => {
-          taken.add(id);
-          this.log.info({ instance: name, from: node.name, to }, 'took over an instance of a lost member');
-        },
-        (error: unknown) => giveUp(name, messageOf(error)),
-      );
-    }
-    return { taken, isComplete };
-  }
-
-  private take(fence: FenceRecord, id: number, to: string): Promise<void> {
-    return this.store.transaction(async (tx) => {
-      const [target, before] = [findNode(tx, to), findInstanceById(tx, id)];
-      if (target === undefined) throw conflict(`Cluster member ${JSON.stringify(to)} no longer exists`);
-      if (before !== undefined) requireMovePlacement(tx, { before, after: before, isScheduled: true }, target.id);
-      takeInstance(tx, fence, id, target.id);
-      recordOrigin(tx, id, fence.nodeId);
-    });
   }
 
   /** @throws Fault that names those which did not start */

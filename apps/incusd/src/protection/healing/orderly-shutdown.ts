@@ -4,7 +4,7 @@ import { messageOf } from '@incus/base/fault.js';
 import { addFinalMark, beginShutdown, endShutdown, nodesInShutdown } from '@incus/db/repositories/cluster/nodes-shutdowns.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { planReplication, replicatedInstances } from '@incus/db/repositories/replication/replication-plans.js';
+import { planReplication, replicatedInstances, writersOf } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -17,6 +17,7 @@ import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js'
 import { CopyUpdates } from '../replication/sending/copy-updates.js';
 import { StoreOf } from '../../core/store.port.js';
 import { whileQuorumLasts } from '../../core/stop-steps.js';
+import { planOn } from '../replication/core/own-plan.js';
 import { holdersOf } from './copy-holders.js';
 import { needsQuorum } from './announced-restart.js';
 import { CLUSTER_MS, LOOK_MS, recordAnnouncement } from './announcement.js';
@@ -82,11 +83,12 @@ export class OrderlyShutdown {
     // A member that shuts down too counts as unreachable just after its goodbye, but takes copies until its daemon ends.
     await until(() => !this.peers.hasLeft(target.identity?.member ?? ''), CLUSTER_MS, LOOK_MS, signal);
     // No start begins any more, so an instance that is stopped and idle now stays so.
+    const writers = writersOf(this.store.readNow((view) => planOn(view, id, this.thisMember.id)));
     const isIdle = await within(
       CLUSTER_MS,
-      this.runtime.untilFree(id).then(() => true),
+      Promise.all(writers.map((one) => this.runtime.untilFree(one))).then(() => true),
     );
-    const wasStopped = isIdle === true && !this.runtime.isRunning(id);
+    const wasStopped = isIdle === true && !writers.some((one) => this.runtime.isRunning(one));
     const mark = await this.updates.update(id, target, { signal });
     if (wasStopped && this.isRecorded) await this.store.transaction(async (tx) => addFinalMark(tx, this.thisMember.id, mark));
   }

@@ -30,7 +30,7 @@ export class StalledMembers {
     if (unconfirmedMs >= leaseMsOf(thresholdMs) / 2) return true;
     if (stalledMs < thresholdMs || nowMs - (this.plannedAtMs.get(node.id) ?? -Infinity) < REPLAN_MS) return false;
     this.plannedAtMs.set(node.id, nowMs);
-    const plans = [...(await this.plans.of(node))];
+    const plans = [...(await this.plans.of(node, 'healing'))];
     const ended = this.store.readNow((view) => plans.filter(([id]) => runsUnderLease(view, id, node.id)));
     return ended.length > 0 && ended.every(([, { status, reason }]) => status === 'automatic' && reason === '');
   }

@@ -30,9 +30,13 @@ import { GuestViews } from './sending/guest-views.js';
 import { ReplicaRows } from './sending/replica-rows.js';
 import { ReplicationScheduler } from './sending/replication-scheduler.js';
 import { MovePreviews } from '../../instances/migration/move/move-previews.js';
+import { EvacuationModule } from '../../cluster/evacuation/evacuation.module.js';
+import { InstanceSteps } from '../../cluster/evacuation/instance-steps.service.js';
+import { GroupMoves } from './moving/group-moves.js';
+import { GroupStop } from './moving/group-stop.js';
 
 @Module({
-  imports: [InstancesModule, OperationsModule],
+  imports: [EvacuationModule, InstancesModule, OperationsModule],
   controllers: [ReplicationController],
   providers: [
     GuestLeases,
@@ -47,6 +51,8 @@ import { MovePreviews } from '../../instances/migration/move/move-previews.js';
     StrayVolumes,
     RoleChanges,
     CopyMoves,
+    GroupMoves,
+    GroupStop,
     Handover,
     MovedVolumes,
     ShortStop,
@@ -69,7 +75,10 @@ export class ReplicationModule {
     @Inject(InstanceMoves) moves: InstanceMoves,
     @Inject(MovePreviews) previews: MovePreviews,
     @Inject(CopyMoves) copies: CopyMoves,
+    @Inject(InstanceSteps) steps: InstanceSteps,
+    @Inject(GroupMoves) groups: GroupMoves,
   ) {
+    steps.moveGroup = (...request) => groups.move(...request);
     moves.throughCopy = (...request) => copies.move(...request);
     previews.carried = (...request) => copies.carried(...request);
   }

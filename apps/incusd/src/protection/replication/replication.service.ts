@@ -39,11 +39,11 @@ export class ReplicationService {
     return this.store.read((view) => describeReplication(view, getInstance(view, caller.project, name), clock.nowMs()));
   }
 
-  /** Updates all copies. One that fails does not keep the others from it. */
+  /** Updates all copies that hold one of its volumes. One that fails does not keep the others from it. */
   async sync(caller: Caller, name: string): Promise<Operation> {
-    const { instance, targets, unknown } = await this.store.read((view) =>
-      planOn(view, getInstance(view, caller.project, name).id, this.thisMember.id),
-    );
+    const plan = await this.store.read((view) => planOn(view, getInstance(view, caller.project, name).id, this.thisMember.id));
+    const { instance, targets, unknown } = plan;
+    const carriers = new Set([instance.id, ...plan.shared.map(({ carrierId }) => carrierId)]);
     if (targets.length === 0)
       throw invalid(unknown ?? `Instance ${quote(name)} has no copies. Set ${REPLICATION_MEMBERS} to a different member`);
     return this.operations.begin(caller, {
@@ -53,9 +53,12 @@ export class ReplicationService {
       run: async (operation, signal) => {
         const failures: string[] = [];
         for (const target of targets)
-          await this.updates
-            .update(instance.id, target, { signal, onProgress: progressOn(operation, instance.name) })
-            .catch((error: unknown) => void failures.push(`The copy on ${quote(target.name)} was not updated: ${publicMessageOf(error)}`));
+          for (const id of carriers)
+            await this.updates
+              .update(id, target, { signal, onProgress: progressOn(operation, instance.name) })
+              .catch(
+                (error: unknown) => void failures.push(`The copy on ${quote(target.name)} was not updated: ${publicMessageOf(error)}`),
+              );
         if (failures.length > 0) throw new Fault('internal', failures.join('\n'));
       },
     });

@@ -13,13 +13,17 @@ import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { labelledOf } from '@incus/scheduler/layout.js';
 import { explain, place, suitable } from '@incus/scheduler/placement.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { hasLocalRoot } from '@incus/db/repositories/replication/shared-volumes.js';
 import { may } from '../../core/access/authorizer.js';
 import type { Caller } from '../../core/access/caller.js';
 import { SERVER } from '../../core/access/entitlements.js';
 import { PlacementFacts } from '../../instances/core/placement-facts.js';
 import { layoutFor } from '../../instances/core/placement-rules.js';
 import { StoreOf } from '../../core/store.port.js';
-import { FailoverOutlook } from '../status/failover-outlook.js';
+import { TargetObstacles } from '../healing/target-obstacles.js';
+import { idsOf, volumeGroupOf } from '../../projects/sets/workload-groups.js';
+import { staysWithMember } from '../replication/core/replication-status.js';
 
 export interface Places {
   /** The value of `replication.members`. */
@@ -30,13 +34,20 @@ export interface Places {
   readonly best: NodeRecord;
 }
 
+/** Instances that share a local volume fail over only together, so they are protected together. */
+export const protectedWith = (view: View, instance: InstanceRecord): InstanceRecord[] =>
+  volumeGroupOf(view, instance).filter(
+    (one) =>
+      hasLocalRoot(view, one) && (one.expandedConfig[REPLICATION_MEMBERS] || (one.project === instance.project && !staysWithMember(one))),
+  );
+
 /** Chooses or checks the servers that keep the copies of an instance. */
 @Injectable()
 export class CopyPlaces {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PlacementFacts) private readonly facts: PlacementFacts,
-    @Inject(FailoverOutlook) private readonly outlook: FailoverOutlook,
+    @Inject(TargetObstacles) private readonly obstacles: TargetObstacles,
   ) {}
 
   /** @param given Empty: the instance's present value, or else one other server. @throws Fault */
@@ -67,8 +78,8 @@ export class CopyPlaces {
       // Only administrators may learn what a host has. A server with an unfinished copy would report that.
       const isAsked = may(caller, 'can_edit', SERVER) && !plan.replicas.some(({ nodeId }) => nodeId === node.id);
       const obstacle =
-        this.store.readNow((view) => failoverObstacle(view, plan, node.id)) ??
-        (isAsked ? (await this.outlook.obstaclesOn(node, [id]))[id] : undefined);
+        this.store.readNow((view) => failoverObstacle(view, plan, node.id, idsOf(protectedWith(view, plan.instance)))) ??
+        (isAsked ? (await this.obstacles.on(node, [plan.instance], 'status'))[id] : undefined);
       if (obstacle === undefined) return node;
       reasons.push(`${node.name}: ${obstacle}`);
     }

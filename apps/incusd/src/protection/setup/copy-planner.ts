@@ -18,11 +18,17 @@ import { mayLeaveMember } from '../../cluster/evacuation/movable-instances.js';
 import { describeReplication, staysWithMember } from '../replication/core/replication-status.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../core/store.port.js';
+import { groupOf } from '../../projects/sets/workload-groups.js';
 import { type Change, formerValues, joined, keysText, NOTHING, type Planned } from './changes.js';
 import { CopyPlaces } from './copy-places.js';
 import { IntervalChoice } from './interval-choice.js';
 
 const namesOf = (nodes: readonly NodeRecord[]): string => nodes.map(({ name }) => quote(name)).join(', ');
+
+interface PlannedCopy extends Planned {
+  readonly members: string;
+  readonly sending: readonly Change[];
+}
 
 /** Plans the keys `replication.*` of instances, and their first copies. */
 @Injectable()
@@ -37,15 +43,20 @@ export class CopyPlanner {
   async add(caller: Caller, instances: readonly InstanceRecord[], post: ProtectionPost): Promise<Planned> {
     const present = this.store.readNow((view) => replicatedInstances(view).map((one) => planReplication(view, one, isSharedPool)));
     const intervals = new IntervalChoice(present, (pool) => this.mounts.usable(pool).driver.replicas?.streams !== undefined);
-    const parts: Planned[] = [];
+    const parts: PlannedCopy[] = [];
+    const chosen = new Map<number, string>();
     for (const instance of instances) {
       try {
-        parts.push(await this.addOne(caller, instance, post, intervals));
+        const members = post.members || this.membersOfGroup(instance, chosen);
+        const part = await this.addOne(caller, instance, { ...post, members }, intervals);
+        chosen.set(instance.id, part.members);
+        parts.push(part);
       } catch (error) {
         throw faultFrom(`Cannot protect instance ${quote(instance.name)}`, error);
       }
     }
-    return joined(parts);
+    // A shared volume is copied only when all its users have their keys.
+    return joined([...parts, { changes: parts.flatMap(({ sending }) => sending), notes: [] }]);
   }
 
   /** @throws Fault `invalid` for an instance that would still fail over */
@@ -53,14 +64,20 @@ export class CopyPlanner {
     return this.store.readNow((view) => joined(instances.map((instance) => removeOne(view, instance))));
   }
 
-  private async addOne(caller: Caller, instance: InstanceRecord, post: ProtectionPost, intervals: IntervalChoice): Promise<Planned> {
+  /** A group fails over only to a member that has all its copies. @returns Empty if none of it is replicated. */
+  private membersOfGroup(instance: InstanceRecord, chosen: ReadonlyMap<number, string>): string {
+    const group = [instance, ...this.store.readNow((view) => groupOf(view, instance))];
+    return group.map(({ id, expandedConfig }) => chosen.get(id) ?? expandedConfig[REPLICATION_MEMBERS]).find(Boolean) ?? '';
+  }
+
+  private async addOne(caller: Caller, instance: InstanceRecord, post: ProtectionPost, intervals: IntervalChoice): Promise<PlannedCopy> {
     const { expandedConfig: config } = instance;
     const name = quote(instance.name);
     if (staysWithMember(instance)) throw invalid(`cluster.evacuate=${config['cluster.evacuate']} keeps it on its member. Unset that key`);
     const plan = this.store.readNow((view) => planReplication(view, instance, isSharedPool));
     if (plan.volumes.length === 0) {
       if (!this.store.readNow((view) => mayLeaveMember(view, instance))) throw invalid('A local volume or device keeps it on its member');
-      return { changes: [], notes: [`Instance ${name} is on a shared pool, and needs no copy`] };
+      return { members: '', sending: [], changes: [], notes: [`Instance ${name} is on a shared pool, and needs no copy`] };
     }
     const { members, targets, best } = await this.places.of(caller, plan, post.members);
     const chosen = post.interval || config[REPLICATION_INTERVAL];
@@ -72,11 +89,11 @@ export class CopyPlanner {
       changes.push(
         keysChange(`Keep a copy of ${name} on ${namesOf(targets)}, at most ${interval} old (${keysText(keys)})`, instance, keys),
       );
-    if (!this.isCurrent(instance, best)) changes.push(this.sending(caller, instance, best));
+    const sending = this.isCurrent(instance, best) ? [] : [this.sending(caller, instance, best)];
     const dropped = plan.targets.filter(({ id }) => !targets.some((target) => target.id === id));
     const notes = note === undefined ? [] : [note];
     if (dropped.length > 0) notes.push(`The copy of ${name} on ${namesOf(dropped)} is deleted at once`);
-    return { changes, notes };
+    return { members, sending, changes, notes };
   }
 
   private sending(caller: Caller, instance: InstanceRecord, best: NodeRecord): Change {

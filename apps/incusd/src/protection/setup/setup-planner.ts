@@ -10,6 +10,7 @@ import { listNetworks } from '@incus/db/repositories/networks/networks.repositor
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
+import { REPLICATION_MEMBERS } from '@incus/api/instances/replication.js';
 import { type Caller, link } from '../../core/access/caller.js';
 import { demandRequest } from '../../projects/sets/request-rights.js';
 import { keepsQuorumWithout } from '../../core/member/fault-tolerance.js';
@@ -20,6 +21,7 @@ import { AddressPlanner } from './address-planner.js';
 import { joined, NOTHING, type Planned } from './changes.js';
 import { CopyPlanner } from './copy-planner.js';
 import { planHealing, planWithoutHealing } from './healing-plan.js';
+import { protectedWith } from './copy-places.js';
 
 const LIST_MAX = 100;
 
@@ -43,7 +45,14 @@ export class SetupPlanner {
     const problem = problemOf(post);
     if (problem !== undefined) throw invalid(problem);
     this.peers.gate.require('protectionSetup', `${post.action} protection`);
-    const instances = await this.store.read((view) => [...new Set(post.instances)].map((name) => editable(view, caller, name)));
+    const instances = await this.store.read((view) => {
+      const named = post.instances.map((name) => editable(view, caller, name));
+      const sharers = post.action === 'enable' ? named.flatMap((instance) => protectedWith(view, instance)) : [];
+      const added = sharers.filter(
+        ({ project, expandedConfig }) => project === caller.project && (post.members || !expandedConfig[REPLICATION_MEMBERS]),
+      );
+      return [...new Set([...named, ...added].map(({ name }) => name))].map((name) => editable(view, caller, name));
+    });
     for (const instance of instances) this.requireMemberUp(instance);
     const parts = post.action === 'enable' ? await this.enable(caller, instances, post) : this.disable(caller, instances, post);
     return { ...joined(parts), instances };

@@ -20,8 +20,9 @@ import {
   setReplicaOrigin,
 } from './replicas.repository.js';
 import {
-  type CompleteCopy,
+  borrowedVolumes,
   completeCopies,
+  type CompleteCopy,
   copiedPart,
   failoverObstacle,
   isFinal,
@@ -29,7 +30,7 @@ import {
   type ReplicationPlan,
   volumeObstacle,
 } from './replication-plans.js';
-import { findStorageVolume } from '../storage/storage-volume-rows.js';
+import { findStorageVolume, type StorageVolumeRecord } from '../storage/storage-volume-rows.js';
 import { findVolumeSnapshot } from '../storage/storage-volume-snapshots.repository.js';
 import { findVolumeById } from '../storage/storage-volumes.repository.js';
 
@@ -46,8 +47,10 @@ export interface FailoverRecord {
 }
 
 export interface Switch {
-  /** Read in the same transaction. */
+  /** Read in the same transaction, before any instance of the group is switched. */
   readonly plan: ReplicationPlan;
+  /** The IDs of all instances that the transaction switches to this member. Default: this one alone. */
+  readonly group?: readonly number[];
   readonly toNodeId: number;
   readonly at: string;
   /** For the row of the former member, should it have none. */
@@ -62,7 +65,7 @@ export async function failOver(tx: Tx, fence: FenceRecord, change: Switch): Prom
   const { plan } = change;
   takeInstance(tx, fence, plan.instance.id, change.toNodeId);
   const copy = requireCopy(tx, change, failoverObstacle);
-  markDisksOfOthers(tx, plan);
+  markDisksOfOthers(tx, change);
   if (isFinal(tx, plan, copy) && missingSnapshots(plan, copy).length === 0) {
     turnDirection(tx, change, copy, 'departed');
     return recordFailover(tx, change, copy, { lostMs: 0, dropped: [] });
@@ -71,11 +74,26 @@ export async function failOver(tx: Tx, fence: FenceRecord, change: Switch): Prom
   return takeCopy(tx, change, copy, Math.min(stoppedByMs, Date.parse(change.at)));
 }
 
+/** The same for instances that go together. Each has also lost what the carriers of its volumes have. */
+export async function failOverAll(tx: Tx, fence: FenceRecord, changes: readonly Switch[]): Promise<Map<InstanceRecord, FailoverRecord>> {
+  const group = changes.map(({ plan }) => plan.instance.id);
+  const done = new Map<number, { readonly plan: ReplicationPlan; readonly own: FailoverRecord }>();
+  for (const change of changes)
+    done.set(change.plan.instance.id, { plan: change.plan, own: await failOver(tx, fence, { ...change, group }) });
+  const records = new Map<InstanceRecord, FailoverRecord>();
+  for (const [id, { plan, own }] of done) {
+    const lostMs = Math.max(own.lostMs, ...plan.shared.map(({ carrierId }) => done.get(carrierId)?.own.lostMs ?? 0));
+    if (lostMs > own.lostMs) putFailover(tx, id, { ...own, lostMs });
+    records.set(plan.instance, { ...own, lostMs });
+  }
+  return records;
+}
+
 /** A stopped instance that shares a volume loses it to the failover. It does not start again until somebody has decided on that disk. */
-function markDisksOfOthers(tx: Tx, { instance, volumes }: ReplicationPlan): void {
+function markDisksOfOthers(tx: Tx, { plan: { instance, volumes }, group = [] }: Switch): void {
   for (const volume of volumes.filter(({ type }) => type === 'custom'))
     for (const { id = 0 } of holdersOf(tx, volume)) {
-      const other = id === instance.id ? undefined : findInstanceById(tx, id);
+      const other = id === instance.id || group.includes(id) ? undefined : findInstanceById(tx, id);
       if (other !== undefined) replaceDisks(tx, other, [volume], (disk) => (isFalse(disk['attached']) ? disk : markedAsDeleted(disk)));
     }
 }
@@ -90,9 +108,10 @@ export interface Inheritance {
 /**
  * The copy that has the root volume and most of the others, and of those the newest. Without any, what the instance has left on a
  * former member counts as one.
+ * @param groupNodeId The member that the rest of its group goes to. It comes before one with a newer copy.
  * @throws Fault `conflict` when a volume of the same name is in the way of every such copy
  */
-export function findInheritance(view: View, plan: ReplicationPlan): Inheritance | undefined {
+export function findInheritance(view: View, plan: ReplicationPlan, groupNodeId?: number): Inheritance | undefined {
   const { instance, volumes } = plan;
   const isLeft = ({ id }: PlannedVolume): boolean => findVolumeById(view, id)?.nodeId === instance.nodeId;
   const ofRoot = (replicas: ReplicationPlan['replicas']): CompleteCopy[] =>
@@ -106,7 +125,7 @@ export function findInheritance(view: View, plan: ReplicationPlan): Inheritance 
       const clash = custom.find((one) => !missing.includes(one) && findStorageVolume(view, { ...one, nodeId: copy.nodeId }) !== undefined);
       return { copy, missing, clash };
     })
-    .sort((a, b) => a.missing.length - b.missing.length);
+    .sort((a, b) => a.missing.length - b.missing.length || Number(b.copy.nodeId === groupNodeId) - Number(a.copy.nodeId === groupNodeId));
   const best = candidates.find(({ clash }) => clash === undefined) ?? candidates[0];
   if (best?.clash === undefined) return best;
   throw conflict(
@@ -147,8 +166,21 @@ export async function inheritCopy(tx: Tx, given: Omit<Switch, 'toNodeId'>, { cop
   return failover;
 }
 
+/** Call when all copies are inherited. The instance loses the disks of the volumes that their carriers did not bring to its member. */
+export function dropUnreachedVolumes(tx: Tx, plan: ReplicationPlan): StorageVolumeRecord[] {
+  const instance = findInstanceById(tx, plan.instance.id) ?? plan.instance;
+  const lost = borrowedVolumes(plan).flatMap(({ volume }) => (findVolumeById(tx, volume.id)?.nodeId === instance.nodeId ? [] : volume));
+  if (lost.length > 0) replaceDisks(tx, instance, lost, () => ({ type: 'none' }));
+  return lost;
+}
+
 /** A device of the instance itself takes the place of each disk of these volumes, because a profile may have the disk as well. */
-function replaceDisks(tx: Tx, instance: InstanceRecord, volumes: readonly PlannedVolume[], replace: (disk: ConfigMap) => ConfigMap): void {
+function replaceDisks(
+  tx: Tx,
+  instance: InstanceRecord,
+  volumes: readonly StorageVolumeRecord[],
+  replace: (disk: ConfigMap) => ConfigMap,
+): void {
   const { id, devices, expandedDevices } = instance;
   const masks = volumeDisks(expandedDevices)
     .filter(([, disk]) => volumes.some((volume) => namesVolume(disk, volume)))
@@ -192,10 +224,10 @@ function recordFailover(
   return failover;
 }
 
-function requireCopy(view: View, { plan, toNodeId }: Switch, obstacleOf: typeof volumeObstacle): CompleteCopy {
+function requireCopy(view: View, { plan, toNodeId, group = [] }: Switch, obstacleOf: typeof volumeObstacle): CompleteCopy {
   const copy = completeCopies(plan).find(({ nodeId }) => nodeId === toNodeId);
   if (copy === undefined) throw conflict('The member has no complete copy of the instance');
-  const obstacle = obstacleOf(view, plan, toNodeId);
+  const obstacle = obstacleOf(view, plan, toNodeId, group);
   if (obstacle !== undefined) throw conflict(obstacle);
   return copy;
 }

@@ -6,16 +6,25 @@ import { AT, insertReplicated, joinServer, KEY } from '../../../../../test/fixtu
 import { openStore } from '../../../../../test/fixtures/store.js';
 import type { Store, Tx } from '../../store/store.js';
 import { insertClusterGroup } from '../cluster/cluster-groups.repository.js';
-import { failOver, findInheritance, handOverCopy, type Inheritance, inheritCopy } from './failovers.repository.js';
-import { getInstance, insertInstance, updateInstance } from '../instances/instances.repository.js';
+import {
+  dropUnreachedVolumes,
+  failOver,
+  failOverAll,
+  findInheritance,
+  handOverCopy,
+  type Inheritance,
+  inheritCopy,
+} from './failovers.repository.js';
+import { getInstance, insertInstance, patchInstanceConfig, updateInstance } from '../instances/instances.repository.js';
 import { insertExemption } from '../cluster/lease-exemptions.repository.js';
 import { addFinalMark, beginShutdown } from '../cluster/nodes-shutdowns.repository.js';
 import { liftFence, putFence, putLease } from '../cluster/nodes-leases.repository.js';
 import { isNodeInUse, renameNode, UNSAVED_DATA } from '../cluster/nodes.repository.js';
-import { callOffCommits, commitCopy, divergedReplicasIn, findReplica, type ReplicaRecord } from './replicas.repository.js';
-import { completeCopies, copiedPart, planReplication, type ReplicationPlan } from './replication-plans.js';
+import { callOffCommits, commitCopy, divergedReplicasIn, findReplica, insertReplica, type ReplicaRecord } from './replicas.repository.js';
+import { completeCopies, copiedPart, planReplication, type ReplicationPlan, updateIntervalMs, writersOf } from './replication-plans.js';
 import { insertVolumeSnapshot } from '../storage/storage-volume-snapshots.repository.js';
 import { insertStorageVolume } from '../storage/storage-volumes.repository.js';
+import { pendingPromotions } from './shared-volumes.js';
 
 const directory = makeMemoryFolder('incus-ts-failovers-');
 const ROLLED_BACK = new Error('rolled back');
@@ -146,6 +155,53 @@ scenario('a stopped second instance gets a mark on the disk whose volume has fai
   await insertOther(tx, 'STOPPED');
   await failOver(tx, fenceA(tx), toB(tx));
   expect(Object.values(getInstance(tx, 'default', 'other').devices).map((disk) => disk['source'])).toContain('data (deleted)');
+});
+
+const otherPlan = (tx: Tx): ReplicationPlan => planReplication(tx, getInstance(tx, 'default', 'other'), () => false);
+const otherToB = (tx: Tx) => ({ ...toB(tx), plan: otherPlan(tx) });
+
+/** `other` shares the volume, runs, and has a copy that is five seconds newer than that of `web`. */
+async function replicateOther(tx: Tx): Promise<void> {
+  await insertOther(tx, 'RUNNING');
+  for (const root of planOf(tx).volumes.slice(0, 1)) await insertStorageVolume(tx, { ...root, nodeId: rows.a, name: 'other' });
+  const { id } = otherPlan(tx).instance;
+  patchInstanceConfig(tx, id, { 'replication.members': 'b', 'replication.interval': '10s' });
+  for (const nodeId of [rows.a, rows.b]) insertReplica(tx, { instanceId: id, nodeId, key: 'f'.repeat(16), since: AT });
+  const state = { mark: 'm2', takenAt: after(5), sentBytes: 0, durationMs: 0, volumes: otherPlan(tx).volumes.map(copiedPart) };
+  commitCopy(tx, findReplica(tx, id, rows.b) as ReplicaRecord, rows.a, state);
+}
+
+scenario('a shared volume stays in the copy that has it, at the shortest interval of its users', async (tx) => {
+  await setMembers(tx, '');
+  await replicateOther(tx);
+  patchInstanceConfig(tx, rows.id, { 'replication.members': 'b', 'replication.interval': '7s' });
+  expect(planOf(tx).volumes).toMatchObject([{ name: 'web' }]);
+  expect(otherPlan(tx).volumes).toMatchObject([{ name: 'other' }, { name: 'data' }]);
+  expect(updateIntervalMs(otherPlan(tx))).toBe(7000);
+  expect(writersOf(otherPlan(tx))).toContain(rows.id);
+});
+
+scenario('instances that share a volume fail over together, with the loss of its copy', async (tx) => {
+  copy(tx);
+  await replicateOther(tx);
+  const records = await failOverAll(tx, fenceA(tx), [otherToB(tx), toB(tx)]);
+  expect([...records.values()]).toMatchObject([{ lostMs: 17_000 }, { lostMs: 17_000 }]);
+  expect(otherPlan(tx)).toMatchObject({ instance: { location: 'b' }, shared: [{ volume: { location: 'b' }, carrierId: rows.id }] });
+  expect(pendingPromotions(tx, otherPlan(tx).instance)).toHaveLength(2);
+});
+
+scenario('an instance does not fail over without the carrier of its volume, even a stopped one', async (tx) => {
+  copy(tx);
+  await replicateOther(tx);
+  await expect(failOver(tx, fenceA(tx), otherToB(tx))).rejects.toThrow('also attached to instance "web"');
+});
+
+scenario('an inherited instance loses the disk of a volume that its carrier does not bring', async (tx) => {
+  await replicateOther(tx);
+  const change = otherToB(tx);
+  await inheritCopy(tx, change, findInheritance(tx, change.plan) as Inheritance);
+  expect(dropUnreachedVolumes(tx, change.plan)).toMatchObject([{ name: 'data' }]);
+  expect(otherPlan(tx).instance.devices['data']).toEqual({ type: 'none' });
 });
 
 scenario('an instance that is exempt from the lease is not taken', async (tx) => {

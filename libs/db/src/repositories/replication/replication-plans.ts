@@ -1,6 +1,6 @@
 /** What is to be copied where, by the configuration of an instance. */
 import { REPLICATION_MEMBERS } from '@incus/api/instances/replication.js';
-import { replicationEntries } from '@incus/api/instances/replication-config.js';
+import { replicationEntries, replicationIntervalMs } from '@incus/api/instances/replication-config.js';
 import { allowedGroups } from '@incus/api/projects/project-restrictions.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { View } from '../../store/store.js';
@@ -14,6 +14,7 @@ import { type CopiedVolume, hasReplicaTable, type ReplicaRecord, replicasOf } fr
 import { findStoragePool, type StoragePoolRecord } from '../storage/storage-pools.repository.js';
 import { findStorageVolume, type StorageVolumeRecord } from '../storage/storage-volume-rows.js';
 import { listVolumeSnapshots } from '../storage/storage-volume-snapshots.repository.js';
+import { findSharedVolume, type SharedVolume } from './shared-volumes.js';
 
 /** Only the storage drivers know this. */
 export type IsSharedPool = (pool: StoragePoolRecord) => boolean;
@@ -22,8 +23,10 @@ export type PlannedVolume = StorageVolumeRecord & CopiedVolume;
 
 export interface ReplicationPlan {
   readonly instance: InstanceRecord;
-  /** The root volume, then the attached custom volumes of its member. Empty: the root volume is on a shared pool, and needs no copy. */
+  /** The root volume, then the local custom volumes that its copy carries. Empty: the root volume is on a shared pool, and needs no copy. */
   readonly volumes: readonly PlannedVolume[];
+  /** Its local volumes that other instances use too, whichever copy carries them. */
+  readonly shared: readonly SharedVolume[];
   /** The members that are to have a copy. */
   readonly targets: readonly NodeRecord[];
   /** Whether the instance's own member is among those that `replication.members` names. */
@@ -48,14 +51,25 @@ export function replicatedInstances(view: View, nodeId?: number): InstanceRecord
 
 export function planReplication(view: View, instance: InstanceRecord, isShared: IsSharedPool): ReplicationPlan {
   const entries = replicationEntries(instance.expandedConfig);
-  const [volumes, replicas] = [localVolumes(view, instance, isShared), replicasOf(view, instance.id)];
+  const local = localVolumes(view, instance, isShared);
+  const shared = local.flatMap((volume) => findSharedVolume(view, volume) ?? []);
+  const volumes = local.filter(({ id }) => !shared.some(({ volume, carrierId }) => volume.id === id && carrierId !== instance.id));
+  const replicas = replicasOf(view, instance.id);
   const allowed = allowedGroups(findProject(view, instance.project)?.config ?? {});
   const servers = listServers(view).filter(({ groups }) => allowed === undefined || groups.some((group) => allowed.includes(group)));
   const listed = servers.filter(({ name, groups }) => entries.includes(name) || groups.some((group) => entries.includes(`@${group}`)));
   const isListed = listed.some(({ id }) => id === instance.nodeId);
   const origin = isListed ? replicas.find(({ isOrigin }) => isOrigin)?.nodeId : undefined;
   const wanted = servers.filter((node) => node.id !== instance.nodeId && (listed.includes(node) || node.id === origin));
-  return { instance, volumes, targets: volumes.length === 0 ? [] : wanted, isListed, unknown: unknownEntry(view, entries), replicas };
+  return {
+    instance,
+    volumes,
+    shared,
+    targets: volumes.length === 0 ? [] : wanted,
+    isListed,
+    unknown: unknownEntry(view, entries),
+    replicas,
+  };
 }
 
 function localVolumes(
@@ -88,13 +102,49 @@ export const copiedPart = ({ id, pool, project, name, type, contentType, snapsho
   ...{ id, pool, project, name, type, contentType, snapshots },
 });
 
-/** Why the instance's volumes could not move with it to a member. @param nodeId Undefined: to any member. */
-export const volumeObstacle = (view: View, plan: ReplicationPlan, nodeId?: number): string | undefined =>
-  obstacleOf(view, plan, nodeId, () => true);
+/** The shared volumes that are in the instance's own copy. */
+export const carriedVolumes = ({ instance, shared }: ReplicationPlan): SharedVolume[] =>
+  shared.filter(({ carrierId }) => carrierId === instance.id);
+
+/** The shared volumes that are in the copy of a different instance. */
+export const borrowedVolumes = ({ instance, shared }: ReplicationPlan): SharedVolume[] =>
+  shared.filter(({ carrierId }) => carrierId !== instance.id);
+
+/** The IDs of the instances that can write to what its copy holds, in ascending order. */
+export function writersOf(plan: ReplicationPlan): number[] {
+  const others = carriedVolumes(plan).flatMap(({ users }) => users.map(({ id }) => id));
+  return [...new Set([plan.instance.id, ...others])].sort((a, b) => a - b);
+}
+
+/** The shortest interval of the instances that need its copy. */
+export function updateIntervalMs(plan: ReplicationPlan): number {
+  const others = carriedVolumes(plan).flatMap(({ users }) => users.flatMap(({ intervalMs }) => intervalMs ?? []));
+  return Math.min(replicationIntervalMs(plan.instance.expandedConfig), ...others);
+}
+
+const replicatedSharers = ({ shared }: ReplicationPlan): number[] =>
+  shared.flatMap(({ users }) => users.flatMap(({ id, intervalMs }) => (intervalMs === undefined ? [] : id)));
+
+/**
+ * Why the instance's volumes could not move with it to a member.
+ * @param nodeId Undefined: to any member. @param group The IDs of the instances that go in the same transaction.
+ */
+export const volumeObstacle = (view: View, plan: ReplicationPlan, nodeId?: number, group: readonly number[] = []): string | undefined =>
+  obstacleOf(view, plan, nodeId, group, 'move');
 
 /** The same for a failover, which takes a volume from a stopped instance. That one cannot start while its member is cut off. */
-export const failoverObstacle = (view: View, plan: ReplicationPlan, nodeId?: number): string | undefined =>
-  obstacleOf(view, plan, nodeId, (id) => findInstanceById(view, id)?.config['volatile.last_state.power'] === 'RUNNING');
+export const failoverObstacle = (
+  view: View,
+  plan: ReplicationPlan,
+  nodeId?: number,
+  group: readonly number[] = replicatedSharers(plan),
+): string | undefined => obstacleOf(view, plan, nodeId, group, 'failover');
+
+type Named = Pick<InstanceRecord, 'project' | 'name'>;
+
+/** The other instance may be in a project that the reader must not see. */
+export const shownTo = (reader: Named, other: Named): string =>
+  other.project === reader.project ? `instance ${quote(other.name)}` : 'an instance of a different project';
 
 /** Whether the failover of a different instance would take a volume from this one while it is stopped. */
 export const sharesReplicatedVolume = (view: View, instance: InstanceRecord): boolean =>
@@ -103,15 +153,27 @@ export const sharesReplicatedVolume = (view: View, instance: InstanceRecord): bo
     return volume !== undefined && holdersOf(view, volume).some(({ id = 0 }) => id !== instance.id && replicasOf(view, id).length > 0);
   });
 
-function obstacleOf(view: View, plan: ReplicationPlan, nodeId: number | undefined, counts: (id: number) => boolean): string | undefined {
-  const { instance, volumes } = plan;
-  for (const volume of volumes.filter(({ type }) => type === 'custom')) {
-    const other = holdersOf(view, volume).find(({ id = 0 }) => id !== instance.id && counts(id));
-    // The other instance may be in a project that the reader must not see.
-    const who = other?.project === instance.project ? `instance ${quote(other.name)}` : 'an instance of a different project';
+function obstacleOf(
+  view: View,
+  plan: ReplicationPlan,
+  nodeId: number | undefined,
+  group: readonly number[],
+  action: 'move' | 'failover',
+): string | undefined {
+  const { instance } = plan;
+  for (const volume of [...plan.volumes.slice(1), ...borrowedVolumes(plan).map((one) => one.volume)]) {
+    const carrierId = plan.shared.find((one) => one.volume.id === volume.id)?.carrierId;
+    const other = holdersOf(view, volume).find(({ id = 0, config }) => {
+      if (id === instance.id) return false;
+      // Without a carrier, two copies would each bring the volume.
+      if (group.includes(id)) return carrierId === undefined;
+      return action === 'move' || id === carrierId || config['volatile.last_state.power'] === 'RUNNING';
+    });
+    const remedy = action === 'failover' && carrierId !== undefined ? 'Replicate both to one member, or detach it' : 'Detach it';
     if (other !== undefined)
-      return `Volume ${quote(volume.name)} is also attached to ${who}, which a failover would take it from. Detach it from one of them`;
-    if (nodeId !== undefined && findStorageVolume(view, { ...volume, nodeId }) !== undefined)
+      return `Volume ${quote(volume.name)} is also attached to ${shownTo(instance, other)}, which a ${action} would take it from. ${remedy} from one of them`;
+    const namesake = nodeId === undefined ? undefined : findStorageVolume(view, { ...volume, nodeId });
+    if (namesake !== undefined && namesake.id !== volume.id)
       return `The member has a volume ${quote(volume.name)} of its own in pool ${quote(volume.pool)}. Rename one of them`;
   }
   return undefined;

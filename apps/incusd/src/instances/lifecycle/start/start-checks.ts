@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { replicasOf } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { pendingPromotions } from '@incus/db/repositories/replication/shared-volumes.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { checkDevicesAtStart } from '../../devices/device-rules.js';
@@ -41,7 +41,7 @@ export class StartChecks {
     if (this.runtime.isRunning(instance.id)) throw new Fault('invalid', 'The instance is already running');
     if (this.runtime.isHostStopping) throw new Fault('unavailable', 'The server is shutting down');
     this.store.readNow((view) => requireDescribable(view, instance));
-    const promoting = this.store.readNow((view) => replicasOf(view, instance.id)).find(({ state }) => state === 'promoting');
+    const [promoting] = this.store.readNow((view) => pendingPromotions(view, instance));
     if (promoting !== undefined)
       throw new Fault('unavailable', `The copy of the instance is not ready yet${promoting.error === '' ? '' : `: ${promoting.error}`}`);
   }

@@ -31,30 +31,41 @@ export class MoveRecords {
   }
 
   /** @param changes Keys that the target has changed. @param before Runs first in the same transaction. */
-  async commit(
+  commit(caller: Caller | undefined, planned: PlannedMove, changes: ConfigMap = {}, before?: (tx: Tx) => unknown): Promise<void> {
+    return this.store.transaction((tx) => this.write(tx, caller, planned, changes, before));
+  }
+
+  /** Commits several moves in one transaction. @param before Runs first in it. */
+  commitAll(caller: Caller | undefined, moves: readonly PlannedMove[], before: (tx: Tx) => void): Promise<void> {
+    return this.store.transaction(async (tx) => {
+      before(tx);
+      for (const planned of moves) await this.write(tx, caller, planned, {});
+    });
+  }
+
+  private async write(
+    tx: Tx,
     caller: Caller | undefined,
     { instance, plan, move }: PlannedMove,
-    changes: ConfigMap = {},
+    changes: ConfigMap,
     before?: (tx: Tx) => unknown,
   ): Promise<void> {
     const { from, to } = plan;
     const after = withConfig(plan.after, changes);
     const kept = new Set(plan.snapshots.map((snapshot) => snapshot.id));
-    await this.store.transaction(async (tx) => {
-      requireMovePlacement(tx, { before: instance, after, isScheduled: plan.isScheduled }, move.targetNodeId);
-      // First, because the move of a dependent volume then changes the disks of these snapshots.
-      if (to.pool !== from.pool) for (const { id, devices } of plan.snapshots) setSnapshotDevices(tx, id, devices);
-      await before?.(tx);
-      await this.participants.writeRows(tx, moveOf(caller, instance, { ...to, nodeId: move.targetNodeId }, kept.size > 0));
-      for (const { id, name } of listInstanceSnapshots(tx, instance.id)) {
-        if (kept.has(id)) continue;
-        await deleteInstanceSnapshot(tx, id);
-        await this.snapshots.removeRow(tx, from, name);
-      }
-      commitMove(tx, move, from, to, after);
-      await updateInstance(tx, instance.id, plan.profileProject, after);
-      tx.emit(eventOf(caller, 'instance-updated', after));
-    });
+    requireMovePlacement(tx, { before: instance, after, isScheduled: plan.isScheduled }, move.targetNodeId);
+    // First, because the move of a dependent volume then changes the disks of these snapshots.
+    if (to.pool !== from.pool) for (const { id, devices } of plan.snapshots) setSnapshotDevices(tx, id, devices);
+    await before?.(tx);
+    await this.participants.writeRows(tx, moveOf(caller, instance, { ...to, nodeId: move.targetNodeId }, kept.size > 0));
+    for (const { id, name } of listInstanceSnapshots(tx, instance.id)) {
+      if (kept.has(id)) continue;
+      await deleteInstanceSnapshot(tx, id);
+      await this.snapshots.removeRow(tx, from, name);
+    }
+    commitMove(tx, move, from, to, after);
+    await updateInstance(tx, instance.id, plan.profileProject, after);
+    tx.emit(eventOf(caller, 'instance-updated', after));
   }
 
   /** The whole move of a stopped instance on shared storage. Both members follow the changed rows (`SharedInstances`). */

@@ -1,6 +1,6 @@
 import { notFound } from '@incus/base/fault.js';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
-import { planReplication, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
+import { planReplication, type ReplicationPlan, writersOf } from '@incus/db/repositories/replication/replication-plans.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { instanceMoved } from '../../../core/member/instance-moved.js';
@@ -13,6 +13,6 @@ export function planOn(view: View, instanceId: number, nodeId: number): Replicat
   return planReplication(view, instance, isSharedPool);
 }
 
-/** Equal for plans whose volumes are in the same places. */
-export const placesOf = ({ volumes }: ReplicationPlan): string =>
-  JSON.stringify(volumes.map(({ id, pool, project, name }) => [id, pool, project, name]));
+/** Equal for plans whose volumes are in the same places, and have the same users. */
+export const placesOf = (plan: ReplicationPlan): string =>
+  JSON.stringify([plan.volumes.map(({ id, pool, project, name }) => [id, pool, project, name]), writersOf(plan)]);

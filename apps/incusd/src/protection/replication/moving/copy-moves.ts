@@ -11,7 +11,7 @@ import { type Peers, PeersOf } from '../../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { planOn } from '../core/own-plan.js';
-import { CopyUpdates } from '../sending/copy-updates.js';
+import { CopyUpdates, type Update } from '../sending/copy-updates.js';
 import { ReplicationScheduler } from '../sending/replication-scheduler.js';
 import { ShortStop } from './short-stop.js';
 import { dependentDisks } from '@incus/api/devices/devices.js';
@@ -41,12 +41,22 @@ export class CopyMoves {
     const { signal = new AbortController().signal, onProgress } = options;
     const { isRunning } = (await this.choose(id, target, options)) ?? {};
     if (isRunning === undefined) return undefined;
+    return this.withCopy(id, target, signal, async (update, sendsInAdvance) => {
+      if (isRunning && !sendsInAdvance) await update({ signal, onProgress });
+      return this.shortStop.run(caller, id, target, options, update);
+    });
+  }
+
+  /** During `work` the target keeps a copy of the instance, which only `work` updates. */
+  async withCopy<T>(
+    id: number,
+    target: NodeRecord,
+    signal: AbortSignal,
+    work: (update: Update, sendsInAdvance: boolean) => Promise<T>,
+  ): Promise<T> {
     await this.untilReady(id, target, signal);
     try {
-      return await this.updates.forMove(id, target, async (update, sendsInAdvance) => {
-        if (isRunning && !sendsInAdvance) await update({ signal, onProgress });
-        return this.shortStop.run(caller, id, target, options, update);
-      });
+      return await this.updates.forMove(id, target, work);
     } finally {
       // After a failure, a copy that was made for the move is removed.
       this.scheduler.planSoon();
@@ -64,10 +74,11 @@ export class CopyMoves {
     if (isRefresh && !isPlain(options)) throw invalid('Refresh migration cannot change the instance, nor leave out its snapshots');
     if (target.id === this.thisMember.id || !isPlain(options) || !this.peers.gate.has('replication')) return undefined;
     const plan = await this.store.read((view) => planOn(view, id, this.thisMember.id));
-    const hasCopy =
-      plan.targets.some((one) => one.id === target.id) && this.store.readNow((view) => volumeObstacle(view, plan, target.id)) === undefined;
+    const obstacle = this.store.readNow((view) => volumeObstacle(view, plan, target.id));
+    const hasCopy = plan.targets.some((one) => one.id === target.id) && obstacle === undefined;
     const hasDependents = dependentDisks(plan.instance.devices).length > 0;
     if (plan.volumes.length === 0 || !(isRefresh || hasCopy || hasDependents)) return undefined;
+    if (obstacle !== undefined && plan.shared.length > 0) throw invalid(obstacle);
     const isRunning = await this.shortStop.check(id, target, options);
     return isRunning && options.whileRunning === 'live' ? undefined : { isRunning, volumes: plan.volumes };
   }

@@ -3,6 +3,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { handOverCopy } from '@incus/db/repositories/replication/failovers.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { clock } from '../../../core/clock.js';
 import { type MoveEnd, MoveEnds, moveEnd } from '../../../instances/migration/ends/move-ends.js';
@@ -13,6 +14,15 @@ import { MoveRecords } from '../../../instances/migration/move/move-records.js';
 import { planOn } from '../core/own-plan.js';
 
 const endOf = ({ plan, move }: PlannedMove): MoveEnd => moveEnd('departure', plan.from, move.token);
+
+const identityOf = ({ plan, instance: { config } }: PlannedMove): string =>
+  [plan.from.pool, plan.from.key, config['volatile.uuid.generation']].join();
+
+export interface SentMove {
+  readonly opened: PlannedMove;
+  /** The state that the target has received since the move was opened. */
+  readonly mark: string;
+}
 
 /**
  * The rows and the journal record of a move through a copy, which are those of any other move. Call each method while holding the
@@ -28,6 +38,11 @@ export class Handover {
     @Inject(MoveCleanup) private readonly cleanup: MoveCleanup,
   ) {}
 
+  /** Needs no lock. @throws Fault as {@link plan} would */
+  async validate(instance: InstanceRecord, target: NodeRecord, options: MoveOptions): Promise<void> {
+    await this.planner.validate(instance, target, { ...options, withVolumes: true });
+  }
+
   /** For a stopped instance. */
   async plan(id: number, target: NodeRecord, options: MoveOptions): Promise<PlannedMove> {
     return this.planner.plan(await this.checks.current(id), target, { ...options, withVolumes: true });
@@ -42,18 +57,22 @@ export class Handover {
     });
   }
 
-  /** @param mark The state that the target has received since {@link open}. */
-  async commit(caller: Caller | undefined, opened: PlannedMove, options: MoveOptions, mark: string): Promise<void> {
-    const { instance, target, move } = opened;
-    // Its configuration may have changed while the lock was free.
-    const planned = { ...(await this.plan(instance.id, target, options)), move };
-    const identity = ({ plan, instance: { config } }: PlannedMove): string =>
-      [plan.from.pool, plan.from.key, config['volatile.uuid.generation']].join();
-    if (identity(planned) !== identity(opened)) throw conflict('The instance was changed during its move');
-    const change = { toNodeId: target.id, at: clock.timestamp(), key: randomBytes(8).toString('hex') };
-    await this.records.commit(caller, planned, {}, (tx) =>
-      handOverCopy(tx, { ...change, plan: planOn(tx, instance.id, instance.nodeId) }, mark),
-    );
+  /** All of them move, or none. */
+  async commit(caller: Caller | undefined, sent: readonly SentMove[], options: MoveOptions): Promise<void> {
+    const moves: PlannedMove[] = [];
+    for (const { opened } of sent) {
+      // Its configuration may have changed while the lock was free.
+      const planned = await this.plan(opened.instance.id, opened.target, options);
+      if (identityOf(planned) !== identityOf(opened)) throw conflict('The instance was changed during its move');
+      moves.push({ ...planned, move: opened.move });
+    }
+    const group = moves.map(({ instance }) => instance.id);
+    const at = clock.timestamp();
+    const keyed = sent.map(({ opened, mark }) => ({ ...opened, mark, key: randomBytes(8).toString('hex') }));
+    await this.records.commitAll(caller, moves, (tx) => {
+      const read = keyed.map((one) => ({ ...one, plan: planOn(tx, one.instance.id, one.instance.nodeId) }));
+      for (const { plan, target, key, mark } of read) handOverCopy(tx, { plan, group, toNodeId: target.id, at, key }, mark);
+    });
   }
 
   /** The rows decide: a commit that reported an error may still have been applied. @returns Whether the instance has moved. */

@@ -19,8 +19,10 @@ export class MovedVolumes {
   ) {}
 
   /** Runs `commit` while holding the locks of the volumes. @throws Fault `conflict` if one is busy, or was restored since `sinceMs` */
-  async whileUnchanged({ id, nodeId }: InstanceRecord, sinceMs: number, commit: () => Promise<void>): Promise<void> {
-    const volumes = this.store.readNow((view) => planOn(view, id, nodeId)).volumes.filter(({ type }) => type === 'custom');
+  async whileUnchanged(instances: readonly InstanceRecord[], sinceMs: number, commit: () => Promise<void>): Promise<void> {
+    const volumes = this.store
+      .readNow((view) => instances.flatMap(({ id, nodeId }) => planOn(view, id, nodeId).volumes))
+      .filter(({ type }) => type === 'custom');
     const checkAndCommit = async (): Promise<void> => {
       for (const volume of volumes) {
         const { driver, spec } = this.mounts.usable(volume.pool);

@@ -58,7 +58,7 @@ export class ShortStop {
       isConcluded = true;
       if (planned !== undefined && mark !== undefined)
         await this.volumes
-          .whileUnchanged(planned.instance, attempt.openedMs, () => this.handover.commit(caller, planned, options, mark))
+          .whileUnchanged([planned.instance], attempt.openedMs, () => this.handover.commit(caller, [{ opened: planned, mark }], options))
           .catch(fail);
       if (planned !== undefined && (await this.handover.conclude(planned))) {
         if (mark === undefined) throw attempt.failure;

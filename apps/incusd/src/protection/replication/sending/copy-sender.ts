@@ -19,6 +19,8 @@ import { VolumeUpdate } from './volume-update.js';
 export interface SendOptions extends LinkOptions {
   /** Called when everything that can be sent in advance has been sent. A move stops the instance here. */
   readonly beforeInstant?: () => Promise<void>;
+  /** The IDs of the instances that move together. Default: those that would fail over together. */
+  readonly group?: readonly number[];
 }
 
 interface Committing {
@@ -42,7 +44,7 @@ export class CopySender {
     const { instance, volumes, replicas } = plan;
     const own = replicas.find(({ nodeId }) => nodeId === instance.nodeId);
     if (own?.state !== 'copy') throw conflict('The instance is not ready on its member yet');
-    const obstacle = this.store.readNow((view) => failoverObstacle(view, plan, target.id));
+    const obstacle = this.store.readNow((view) => failoverObstacle(view, plan, target.id, options.group));
     if (obstacle !== undefined) throw invalid(obstacle);
     const all = volumes.map((volume) => new VolumeTrees(this.mounts.usable(volume.pool), own.key, volume));
     const mark = newMark();
@@ -57,10 +59,12 @@ export class CopySender {
       ReplicaLink.use(this.peers, target, greeting, options, async (link) => {
         // The fence leaves out directories that begin with a dot.
         const scratch = join(this.settings.paths.run, `.replica-${instance.id}-${target.id}`);
-        const context = { link, mark, scratch, isRunning: () => this.views.isRunning(instance) };
         const updates: VolumeUpdate[] = [];
-        for (const trees of all)
+        for (const trees of all) {
+          const users = plan.shared.find(({ volume }) => volume.id === trees.volume.id)?.users ?? [instance];
+          const context = { link, mark, scratch, isRunning: () => users.some((user) => this.views.isRunning(user)) };
           updates.push(new VolumeUpdate(context, trees, !trees.hasDisk && (await trees.replicas.clonesAtOnce(trees.pool))));
+        }
         try {
           const takenAt = await this.sendAll(plan, updates, { link, mark }, options);
           await options.aroundCommit(() => link.commit(takenAt));

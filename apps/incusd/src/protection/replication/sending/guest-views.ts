@@ -1,8 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault, messageOf } from '@incus/base/fault.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import type { ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { type ReplicationPlan, writersOf } from '@incus/db/repositories/replication/replication-plans.js';
 import type { DiskView } from '@incus/drivers/disk/disk-view.js';
+import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../../../core/clock.js';
 import { InstanceRuntime } from '../../../instances/core/instance-runtime.js';
 import { SpecBuilder } from '../../../instances/spec/spec-builder.js';
@@ -12,6 +13,8 @@ import type { ReplicaLink } from '../core/replica-link.js';
 import type { VolumeUpdate } from './volume-update.js';
 import { ChangeRunner } from '../../../core/changes/change-runner.js';
 import { LOCK_TIMEOUT_MS } from '../../../core/changes/lock-wait.js';
+import { StoreOf } from '../../../core/store.port.js';
+import { nested } from '../../../storage/core/nested.js';
 
 const PAUSE_MS_MAX = 30_000;
 const TOO_LONG = `The changed files of the instance cannot be sent within a pause of ${PAUSE_MS_MAX / 1000} s. Move its volumes to a zfs, btrfs or thin lvm pool`;
@@ -37,6 +40,7 @@ export interface DiskViewOrder {
 @Injectable()
 export class GuestViews {
   constructor(
+    @StoreOf private readonly store: Store,
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
@@ -44,14 +48,14 @@ export class GuestViews {
     @DiskViews private readonly disks: DiskViews,
   ) {}
 
-  isRunning({ id }: InstanceRecord): boolean {
+  isRunning({ id }: Pick<InstanceRecord, 'id'>): boolean {
     return this.runtime.isRunning(id);
   }
 
   /** @returns The instant. */
   async send(order: DiskViewOrder): Promise<string> {
     const { plan, updates, link, mark } = order;
-    const { instance } = plan;
+    const writers = writersOf(plan);
     let takenAt = '';
     const atInstant = async (): Promise<void> => {
       order.confirm();
@@ -59,7 +63,7 @@ export class GuestViews {
       const all = async (): Promise<void> => {
         for (const update of updates) await update.atInstant();
       };
-      await (this.isRunning(instance) ? link.hurried(PAUSE_MS_MAX, TOO_LONG, all) : all());
+      await (writers.some((id) => this.runtime.isRunning(id)) ? link.hurried(PAUSE_MS_MAX, TOO_LONG, all) : all());
     };
     const ofDisks = plan.volumes.flatMap((volume, index) =>
       updates[index]?.trees.hasDisk === true ? [{ volume, update: updates[index] }] : [],
@@ -68,8 +72,7 @@ export class GuestViews {
       for (const update of updates) await update.after(views[ofDisks.findIndex((one) => one.update === update)]);
     };
     if (ofDisks.length === 0) {
-      // The wait for the instance is limited, so a change that takes the two locks in the other order cannot deadlock with this.
-      await this.withVolumeLocks(order, () => this.runtime.exclusiveSoon(instance.id, 'snapshot', () => this.frozen(order, atInstant)));
+      await this.paused(order, writers, atInstant);
       await after([]);
       return takenAt;
     }
@@ -81,7 +84,8 @@ export class GuestViews {
     }));
     // The disks need no pause, but the volumes of files that a VM has mounted do.
     const hasFiles = ofDisks.length < updates.length;
-    const besideDisks = hasFiles ? () => this.withVolumeLocks(order, () => this.frozen(order, atInstant)) : atInstant;
+    const others = writers.filter((id) => id !== plan.instance.id);
+    const besideDisks = hasFiles ? () => this.paused(order, others, atInstant) : atInstant;
     const late = new AbortController();
     const timer = clock.after(DISKS_WAIT_MS, () =>
       late.abort(conflict('The disks of the instance are busy with a backup or another operation')),
@@ -98,6 +102,16 @@ export class GuestViews {
     return takenAt;
   }
 
+  /** Runs `work` while no guest writes to the volumes of files. @param unlocked The writers whose locks are not held yet. */
+  private paused(order: DiskViewOrder, unlocked: readonly number[], work: () => Promise<void>): Promise<void> {
+    const freezeAll = (): Promise<void> => {
+      const writers = this.store.readNow((view) => writersOf(order.plan).flatMap((id) => findInstanceById(view, id) ?? []));
+      return nested(writers, (instance, inner) => this.frozen(order, instance, inner), work);
+    };
+    // The wait for an instance is limited, so a change that takes the locks in the other order cannot deadlock with this.
+    return this.withVolumeLocks(order, () => nested(unlocked, (id, inner) => this.runtime.exclusiveSoon(id, 'snapshot', inner), freezeAll));
+  }
+
   /** Keeps a restore away from the custom volumes of files. */
   private withVolumeLocks({ plan: { volumes }, link }: DiskViewOrder, work: () => Promise<void>): Promise<void> {
     const ofFiles = volumes.filter(({ type, contentType }) => type === 'custom' && contentType === 'filesystem');
@@ -105,7 +119,7 @@ export class GuestViews {
   }
 
   /** Unlike a freeze on request, this shows neither in the status nor as an event: it happens all the time. */
-  private async frozen({ plan: { instance }, updates }: DiskViewOrder, work: () => Promise<void>): Promise<void> {
+  private async frozen({ updates }: DiskViewOrder, instance: InstanceRecord, work: () => Promise<void>): Promise<void> {
     const [only] = updates.length === 1 ? updates : [];
     const isAtomic = only?.isCloned === true && (await only.trees.replicas.capturesAtomically(only.trees.pool, only.trees.live));
     if (isAtomic || !this.isRunning(instance) || this.runtime.isFrozen(instance.id)) return work();

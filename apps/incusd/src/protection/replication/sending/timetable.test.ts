@@ -10,6 +10,7 @@ function planOf(id: number, ageMs: number | undefined, snapshots: readonly numbe
   const takenAt = ageMs === undefined ? undefined : new Date(WALL_MS - ageMs).toISOString();
   return {
     instance: { id, nodeId: 1, config: {}, expandedConfig: { 'replication.interval': '1m' } },
+    shared: [],
     ...{ volumes, targets: [{ id: 2 }], replicas: [{ nodeId: 2, state: 'copy', takenAt, volumes, durationMs: 0 }] },
   } as unknown as ReplicationPlan;
 }

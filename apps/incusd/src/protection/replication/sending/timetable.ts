@@ -1,6 +1,5 @@
-import { replicationIntervalMs } from '@incus/api/instances/replication-config.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { completeCopies, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
+import { completeCopies, type ReplicationPlan, updateIntervalMs } from '@incus/db/repositories/replication/replication-plans.js';
 import { hasShare, SLOW_WORK } from '../../../core/operations/slow-work.js';
 
 /** First copies take long, so they get this part of the slots at most. */
@@ -26,11 +25,11 @@ export interface Job {
   dueMs: number;
 }
 
-const contentOf = ({ instance, volumes }: ReplicationPlan): string =>
+const contentOf = (plan: ReplicationPlan): string =>
   JSON.stringify([
-    instance.config['volatile.uuid.generation'],
-    replicationIntervalMs(instance.expandedConfig),
-    volumes.map(({ id, pool, snapshots }) => [id, pool, snapshots.map((snapshot) => snapshot.id)]),
+    plan.instance.config['volatile.uuid.generation'],
+    updateIntervalMs(plan),
+    plan.volumes.map(({ id, pool, snapshots }) => [id, pool, snapshots.map((snapshot) => snapshot.id)]),
   ]);
 
 /** Decides which copies are updated when. It does no I/O. */
@@ -44,7 +43,7 @@ export class Timetable {
     for (const plan of plans) {
       const { instance, replicas } = plan;
       const isReady = (nodeId: number): boolean => !replicas.some((row) => row.nodeId === nodeId && row.state !== 'copy');
-      const [content, intervalMs, copies] = [contentOf(plan), replicationIntervalMs(instance.expandedConfig), completeCopies(plan)];
+      const [content, intervalMs, copies] = [contentOf(plan), updateIntervalMs(plan), completeCopies(plan)];
       for (const target of plan.targets.filter(({ id }) => isReady(id) && isReady(instance.nodeId))) {
         const [key, copy] = [`${instance.id}/${target.id}`, copies.find(({ nodeId }) => nodeId === target.id)];
         const ageMs = copy === undefined ? Infinity : Math.max(0, wallMs - Date.parse(copy.takenAt));

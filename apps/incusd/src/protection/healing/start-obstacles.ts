@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { publicMessageOf } from '@incus/base/fault.js';
 import { isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { isFalse, quote } from '@incus/api/values/go-text.js';
+import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findReplica } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -10,15 +10,23 @@ import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { planReplication } from '@incus/db/repositories/replication/replication-plans.js';
 import { unlessLate } from '@incus/drivers/host/lanes/unless-late.js';
 import { isPresent } from '@incus/drivers/host/lanes/files.js';
+import { isHostDataDisk } from '@incus/api/server/stack.js';
 import { DriverFactsService } from '../../instances/drivers/driver-facts.service.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { VolumeTrees } from '../replication/core/volume-trees.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../core/store.port.js';
 
+/** A start would create its directory empty, and the user has not said that its content may be lost. */
+const needsContent = (disk: ConfigMap): boolean =>
+  isHostDataDisk(disk) && isTrue(disk['source.create']) && !isFalse(disk['source.backup']) && !isFalse(disk['attached']);
+
+export const createsDirectories = ({ expandedDevices }: InstanceRecord): boolean => Object.values(expandedDevices).some(needsContent);
+
 /** The path on the host that a device cannot do without. */
 function hostPathOf(device: ConfigMap): string | undefined {
   const { type = '', source = '', path = '', parent = '' } = device;
+  if (isTrue(device['source.create'])) return needsContent(device) ? source : undefined;
   if (isFalse(device['required']) || isFalse(device['attached']) || device['optional'] === 'true') return undefined;
   if (type === 'disk')
     return source.startsWith('/') && !device['pool'] && !isCephfsDisk(device) && !isTmpfsDisk(device) ? source : undefined;
@@ -30,6 +38,18 @@ function hostPathOf(device: ConfigMap): string | undefined {
 export const needsHostPaths = ({ expandedDevices }: InstanceRecord): boolean =>
   Object.values(expandedDevices).some((device) => hostPathOf(device) !== undefined);
 
+async function missingPath({ expandedDevices }: InstanceRecord, onlyData: boolean): Promise<string | undefined> {
+  for (const [name, device] of Object.entries(expandedDevices)) {
+    const path = onlyData && !needsContent(device) ? undefined : hostPathOf(device);
+    if (path === undefined || (await unlessLate(path, isPresent))) continue;
+    const advice = needsContent(device)
+      ? '. Put its data there, use a volume, or set source.backup=false to start with an empty directory'
+      : '';
+    return `It lacks ${quote(path)}, which the device ${quote(name)} needs${advice}`;
+  }
+  return undefined;
+}
+
 /** What the database does not know: whether this member really has what it needs to start the instances of other members. */
 @Injectable()
 export class StartObstacles {
@@ -40,24 +60,20 @@ export class StartObstacles {
     @Inject(DriverFactsService) private readonly drivers: DriverFactsService,
   ) {}
 
-  /** @returns By ID, for the instances that would not start. */
-  async of(ids: readonly number[]): Promise<Record<string, string>> {
+  /** @param onlyData Only directories that a start would create empty count. @returns By ID, for the instances that would not start. */
+  async of(ids: readonly number[], onlyData = false): Promise<Record<string, string>> {
     const found: Record<string, string> = {};
     for (const instance of this.store.readNow((view) => ids.flatMap((id) => findInstanceById(view, id) ?? []))) {
-      const obstacle = await this.obstacleOf(instance).catch(publicMessageOf);
+      const obstacle = await (onlyData ? missingPath(instance, true) : this.obstacleOf(instance)).catch(publicMessageOf);
       if (obstacle !== undefined) found[instance.id] = obstacle;
     }
     return found;
   }
 
   private async obstacleOf(instance: InstanceRecord): Promise<string | undefined> {
-    for (const [name, device] of Object.entries(instance.expandedDevices)) {
-      if (device['type'] === 'disk' && device['pool']) this.mounts.usable(device['pool']);
-      const path = hostPathOf(device);
-      if (path !== undefined && !(await unlessLate(path, isPresent)))
-        return `It lacks ${quote(path)}, which the device ${quote(name)} needs`;
-    }
-    return (await this.drivers.obstacle(instance.type)) ?? this.missingTree(instance);
+    for (const { type, pool } of Object.values(instance.expandedDevices)) if (type === 'disk' && pool) this.mounts.usable(pool);
+    await this.drivers.requireType(instance.type);
+    return (await missingPath(instance, false)) ?? this.missingTree(instance);
   }
 
   private async missingTree(instance: InstanceRecord): Promise<string | undefined> {

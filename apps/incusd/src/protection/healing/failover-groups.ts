@@ -1,0 +1,62 @@
+/** Which instances one failover takes, and what it leaves on the lost member (decision 101). */
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import {
+  carriedVolumes,
+  planReplication,
+  replicatedInstances,
+  type ReplicationPlan,
+  shownTo,
+} from '@incus/db/repositories/replication/replication-plans.js';
+import type { View } from '@incus/db/store/store.types.js';
+import { isFalse, quote } from '@incus/api/values/go-text.js';
+import { isHostDataDisk } from '@incus/api/server/stack.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { groupOf, idsOf, inGroups, isMeantToRun } from '../../projects/sets/workload-groups.js';
+import { mountsOf } from '../../projects/sets/workloads.js';
+import { staysWithMember } from '../replication/core/replication-status.js';
+import { holdersOf } from './copy-holders.js';
+
+/** In the order in which they start. */
+export type FailoverGroup = readonly ReplicationPlan[];
+
+export const instancesOf = (group: FailoverGroup): InstanceRecord[] => group.map(({ instance }) => instance);
+
+/** A stopped instance without a copy keeps the others from a failover only if they need a volume from that copy. */
+const takesPart = (plan: ReplicationPlan): boolean =>
+  plan.targets.length > 0 && (isMeantToRun(plan.instance) || holdersOf(plan).length > 0 || carriedVolumes(plan).length > 0);
+
+/** The replicated instances of its group. */
+export function failoverGroupOf(view: View, plan: ReplicationPlan): FailoverGroup {
+  if (!takesPart(plan)) return [plan];
+  return groupOf(view, plan.instance)
+    .map((instance) => (instance.id === plan.instance.id ? plan : planReplication(view, instance, isSharedPool)))
+    .filter(takesPart);
+}
+
+export function failoverGroupsOn(view: View, nodeId: number): FailoverGroup[] {
+  const plans = replicatedInstances(view, nodeId).map((instance) => planReplication(view, instance, isSharedPool));
+  return inGroups(plans, (plan) => idsOf(instancesOf(failoverGroupOf(view, plan))));
+}
+
+/** The instance whose `cluster.evacuate` keeps healing away from the group. A stopped one does not hold those that ran. */
+export function stayingIn(group: FailoverGroup): InstanceRecord | undefined {
+  const running = instancesOf(group).filter(isMeantToRun);
+  return (running.length > 0 ? running : instancesOf(group)).find(staysWithMember);
+}
+
+/** What a failover of this instance does not bring to the other member. @param goes Whether an instance fails over. */
+export function leftBehind(view: View, instance: InstanceRecord, goes: (id: number) => boolean): string[] {
+  const paths = mountsOf(view, instance)
+    .filter(({ disk, isWritable }) => isWritable && isHostDataDisk(disk) && !isFalse(disk['attached']))
+    .map(({ device, disk }) => `The host path ${quote(disk['source'] ?? '')} of disk ${quote(device)} does not come along`);
+  const others = groupOf(view, instance)
+    .filter(({ id }) => !goes(id))
+    .map((other) => `It goes without ${shownTo(instance, other)}, which stays on the lost member`);
+  return [...paths, ...others];
+}
+
+/** What holds one instance of a group back, for the reader of a different one. */
+export function wordedFor(reader: InstanceRecord, held: InstanceRecord, reason: string): string {
+  if (reader.id === held.id) return reason;
+  return `It fails over only together with ${shownTo(reader, held)}${held.project === reader.project ? `: ${reason}` : ', which cannot'}`;
+}

@@ -1,0 +1,102 @@
+import { type FenceRecord, takeInstance } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import { Inject, Injectable } from '@nestjs/common';
+import type { InstancePlan } from '@incus/scheduler/evacuation.js';
+import { findNode, getNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Tx } from '@incus/db/store/store.types.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { messageOf } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { recordOrigin } from '@incus/db/repositories/cluster/evacuation-origins.repository.js';
+import { shownTo } from '@incus/db/repositories/replication/replication-plans.js';
+import { Log } from '../../core/log.js';
+import { MovableInstances } from '../../cluster/evacuation/movable-instances.js';
+import { StoreOf } from '../../core/store.port.js';
+import { groupOf, idsOf, inGroups } from '../../projects/sets/workload-groups.js';
+import { requireMovePlacement } from '../../instances/core/placement-rules.js';
+import { type Asker, TargetObstacles } from './target-obstacles.js';
+import { sharedInstances } from './shared-roots.js';
+
+/** The member that healing gives the instance to. Undefined: it stays. */
+export const targetOf = ({ steps }: InstancePlan): string | undefined => steps.find((step) => step.kind === 'move')?.to;
+
+const stranded = (plan: InstancePlan, reason: string): InstancePlan => ({ ...plan, steps: [], reason, isStranded: true });
+
+/** If one that ran cannot go, none does. */
+function wholeOrNothing(group: readonly InstancePlan[]): InstancePlan[] {
+  const stuck = group.find((plan) => plan.instance.ranBefore && targetOf(plan) === undefined);
+  return group.map((plan) =>
+    stuck === undefined || targetOf(plan) === undefined
+      ? plan
+      : stranded(plan, `It fails over only together with ${shownTo(plan.instance, stuck.instance)}, which stays`),
+  );
+}
+
+/** Gives the instances that a fenced member has on shared pools to other members. It starts nothing. */
+@Injectable()
+export class SharedFailovers {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(MovableInstances) private readonly instances: MovableInstances,
+    @Inject(TargetObstacles) private readonly obstacles: TargetObstacles,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** Where they go if the member is lost now, in groups. */
+  async plan(node: NodeRecord, asker: Asker): Promise<InstancePlan[][]> {
+    const shared = this.store.readNow((view) => sharedInstances(view, node.id));
+    if (shared.size === 0) return [];
+    const { instances, candidates } = await this.instances.of(node);
+    // Nothing of them runs any more, whatever was heard last.
+    const lost = instances.flatMap((one) => (shared.has(one.id) ? [{ ...one, isRunning: false, canMoveLive: false }] : []));
+    const { plans } = await this.instances.plan({ member: node.name, instances: lost, candidates, mode: 'auto', isResumed: true }, true);
+    const arrivals = this.store.readNow((view) =>
+      plans.flatMap((plan) => {
+        const instance = findInstanceById(view, plan.instance.id);
+        const target = findNode(view, targetOf(plan) ?? '');
+        return instance === undefined ? [] : { plan, instance, targets: target === undefined ? [] : [target] };
+      }),
+    );
+    const obstacleOn = await this.obstacles.of(arrivals, asker);
+    const confirmed = ({ plan, targets: [target] }: (typeof arrivals)[number]): InstancePlan => {
+      const obstacle = target && obstacleOn(target.id, plan.instance.id);
+      return obstacle === undefined ? plan : stranded(plan, `Member ${quote(target?.name ?? '')}: ${obstacle}`);
+    };
+    const groups = this.store.readNow((view) => inGroups(arrivals, ({ instance }) => idsOf(groupOf(view, instance))));
+    return groups.map((group) => wholeOrNothing(group.map(confirmed)));
+  }
+
+  /** @returns The IDs of the instances that were taken, and whether these are all. */
+  async takeAll(node: NodeRecord, fence: FenceRecord): Promise<{ readonly taken: ReadonlySet<number>; readonly isComplete: boolean }> {
+    const taken = new Set<number>();
+    let isComplete = true;
+    const giveUp = (instance: string | undefined, reason: string): void => {
+      isComplete = false;
+      this.log.warn({ instance, reason }, 'instance of a lost member not restarted elsewhere');
+    };
+    for (const group of (await this.plan(node, 'healing').catch((error: unknown) => giveUp(undefined, messageOf(error)))) ?? []) {
+      for (const { instance, reason, isStranded } of group) if (isStranded === true) giveUp(instance.name, reason);
+      const going = group.filter((plan) => targetOf(plan) !== undefined);
+      if (going.length === 0) continue;
+      try {
+        await this.store.transaction(async (tx) => going.forEach((plan) => take(tx, fence, plan)));
+        for (const plan of going) {
+          taken.add(plan.instance.id);
+          this.log.info({ instance: plan.instance.name, from: node.name, to: targetOf(plan) }, 'took over an instance of a lost member');
+        }
+      } catch (error) {
+        for (const { instance } of going) giveUp(instance.name, messageOf(error));
+      }
+    }
+    return { taken, isComplete };
+  }
+}
+
+function take(tx: Tx, fence: FenceRecord, plan: InstancePlan): void {
+  const { id } = plan.instance;
+  const target = getNode(tx, targetOf(plan) ?? '');
+  const before = findInstanceById(tx, id);
+  if (before !== undefined) requireMovePlacement(tx, { before, after: before, isScheduled: true }, target.id);
+  takeInstance(tx, fence, id, target.id);
+  recordOrigin(tx, id, fence.nodeId);
+}

@@ -1,0 +1,37 @@
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { listServers, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { listInstances } from '@incus/db/repositories/instances/instances.repository.js';
+import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { type Asker, TargetObstacles } from './target-obstacles.js';
+
+let slice: DaemonSlice;
+beforeAll(async () => {
+  slice = await DaemonSlice.start();
+  await slice.addPool();
+});
+afterAll(() => slice.dispose());
+
+test('a missing path of the host blocks a failover unless it is excluded, and tenants do not learn of it', async () => {
+  const created = { type: 'disk', path: '/data', source: '/srv/incus-has-no-such-directory', 'source.create': 'true' };
+  const devices = {
+    absent: { type: 'unix-char', source: '/dev/incus-has-no-such-device' },
+    present: { type: 'unix-char', source: '/dev/zero' },
+    created,
+    optional: { ...created, required: 'false' },
+    excluded: { ...created, 'source.backup': 'false' },
+  };
+  for (const [name, device] of Object.entries(devices)) {
+    const post = { name, source: { type: 'none' }, devices: { device } };
+    expect(await slice.outcome(await slice.ask('POST', '/1.0/instances', post))).toBe('');
+  }
+  const node = slice.store.readNow(listServers)[0] as NodeRecord;
+  const instances = slice.store.readNow((view) => listInstances(view, 'default'));
+  const blockedFor = async (asker: Asker): Promise<string[]> => {
+    const obstacles = await slice.get(TargetObstacles).on(node, instances, asker);
+    return instances.flatMap(({ id, name }) => (id in obstacles ? name : [])).sort();
+  };
+  expect(await blockedFor('status')).toEqual(['absent', 'created', 'optional']);
+  expect(await blockedFor('healing')).toEqual(await blockedFor('status'));
+  expect(await blockedFor('user')).toEqual(['created', 'optional']);
+  expect(await blockedFor('tenant')).toEqual([]);
+});

@@ -1,0 +1,61 @@
+import { Fault, publicMessageOf } from '@incus/base/fault.js';
+import { Inject, Injectable } from '@nestjs/common';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { idsOf } from '../../projects/sets/workload-groups.js';
+import { createsDirectories, needsHostPaths, StartObstacles } from './start-obstacles.js';
+
+const ANSWER_MS = 5_000;
+
+/** Why a member could not start an instance. */
+export type ObstacleLookup = (nodeId: number, instanceId: number) => string | undefined;
+
+/**
+ * - `status`: a member that does not answer is an obstacle for every instance.
+ * - `tenant`: the same, but no member is asked about an instance that needs its paths. Even a status would tell whether they exist.
+ * - `healing`: a member that does not answer is an obstacle only where the start could create a directory.
+ * - `user`: only such directories count. A user may rescue an instance, and change its devices afterwards.
+ */
+export type Asker = 'status' | 'tenant' | 'healing' | 'user';
+
+/** Asks members whether they could start what a failover would give them. The failover and its status both do. */
+@Injectable()
+export class TargetObstacles {
+  constructor(
+    @ThisMemberOf private readonly thisMember: ThisMember,
+    @PeersOf private readonly peers: Peers,
+    @Inject(StartObstacles) private readonly own: StartObstacles,
+  ) {}
+
+  /** Asks each member once. */
+  async of(
+    arrivals: readonly { readonly instance: InstanceRecord; readonly targets: readonly NodeRecord[] }[],
+    asker: Asker,
+  ): Promise<ObstacleLookup> {
+    const nodes = new Map(arrivals.flatMap(({ targets }) => targets).map((node) => [node.id, node]));
+    const ask = async (node: NodeRecord) => {
+      const instances = arrivals.flatMap(({ instance, targets }) => (targets.some(({ id }) => id === node.id) ? instance : []));
+      return [node.id, await this.on(node, instances, asker)] as const;
+    };
+    const answers = new Map(await Promise.all([...nodes.values()].map(ask)));
+    return (nodeId, instanceId) => answers.get(nodeId)?.[instanceId];
+  }
+
+  /** @returns By ID, why the target could not start an instance. */
+  async on(target: NodeRecord, instances: readonly InstanceRecord[], asker: Asker): Promise<Readonly<Record<string, string>>> {
+    const onlyData = asker === 'user';
+    const asked = instances.filter((one) => (onlyData ? createsDirectories(one) : asker !== 'tenant' || !needsHostPaths(one)));
+    if (asked.length === 0) return {};
+    try {
+      if (target.id === this.thisMember.id) return await this.own.of(idsOf(asked), onlyData);
+      if (!this.peers.gate.answers(target, 'startObstacles')) return {};
+      if (!this.peers.isReachable(target)) throw new Fault('unavailable', 'It cannot be reached');
+      return await this.peers.call(target, 'startObstacles', { ids: idsOf(asked), only_data: onlyData }, { timeoutMs: ANSWER_MS });
+    } catch (error) {
+      const unsure = asker === 'healing' ? asked.filter(createsDirectories) : asked;
+      return Object.fromEntries(unsure.map(({ id }) => [id, publicMessageOf(error)]));
+    }
+  }
+}

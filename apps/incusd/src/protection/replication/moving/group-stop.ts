@@ -1,0 +1,83 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { Caller } from '../../../core/access/caller.js';
+import { InstanceRuntime } from '../../../instances/core/instance-runtime.js';
+import { MoveChecks } from '../../../instances/migration/move/move-checks.js';
+import type { MoveOptions, PlannedMove } from '../../../instances/migration/move/move-planner.js';
+import { MoveRestarts } from '../../../instances/migration/move/move-restarts.js';
+import { clock } from '../../../core/clock.js';
+import { nested } from '../../../storage/core/nested.js';
+import { Handover, type SentMove } from './handover.js';
+import { MovedVolumes } from './moved-volumes.js';
+
+/** The part of a group's move during which none of it runs: the last updates, and one handover for all. */
+@Injectable()
+export class GroupStop {
+  constructor(
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(MoveChecks) private readonly checks: MoveChecks,
+    @Inject(MoveRestarts) private readonly restarts: MoveRestarts,
+    @Inject(Handover) private readonly handover: Handover,
+    @Inject(MovedVolumes) private readonly volumes: MovedVolumes,
+  ) {}
+
+  /** @throws Fault if the instance cannot move there now */
+  async check(id: number, target: NodeRecord, options: MoveOptions): Promise<void> {
+    await this.handover.validate(await this.checks.checkLocked(id, target, options), target, options);
+  }
+
+  /**
+   * It starts nothing.
+   * @param updates By instance, in the order in which they start.
+   * @param onStop Gets each instance as it is before its stop.
+   * @throws Fault unless all have moved
+   */
+  async run(
+    caller: Caller | undefined,
+    updates: ReadonlyMap<number, () => Promise<string>>,
+    target: NodeRecord,
+    options: MoveOptions,
+    onStop: (instance: InstanceRecord) => void,
+  ): Promise<void> {
+    const opened: { readonly planned: PlannedMove; readonly update: () => Promise<string> }[] = [];
+    let conclusion: Promise<boolean> | undefined;
+    const conclude = (): Promise<boolean> => (conclusion ??= this.conclude(opened.map(({ planned }) => planned)));
+    try {
+      for (const [id, update] of [...updates].toReversed())
+        opened.unshift({ planned: await this.open(id, target, options, onStop), update });
+      const stoppedMs = clock.nowMs();
+      const sent: SentMove[] = [];
+      for (const { planned, update } of opened) sent.push({ opened: planned, mark: await update() });
+      const instances = opened.map(({ planned }) => planned.instance).sort((a, b) => a.id - b.id);
+      await nested(
+        instances,
+        ({ id }, inner) => this.runtime.exclusive(id, 'move', inner),
+        () => this.volumes.whileUnchanged(instances, stoppedMs, () => this.handover.commit(caller, sent, options)).finally(conclude),
+      );
+    } catch (error) {
+      // A commit that reported an error may still have been applied.
+      const wasTried = conclusion !== undefined;
+      if (!(await conclude()) || !wasTried) throw error;
+    }
+  }
+
+  private open(id: number, target: NodeRecord, options: MoveOptions, onStop: (instance: InstanceRecord) => void): Promise<PlannedMove> {
+    return this.runtime.exclusive(id, 'move', async () => {
+      const instance = await this.checks.checkLocked(id, target, options);
+      onStop(instance);
+      if (this.runtime.isRunning(id)) await this.restarts.stop(instance);
+      await this.runtime.recover(id);
+      const planned = await this.handover.plan(id, target, options);
+      await this.handover.open(planned);
+      return planned;
+    });
+  }
+
+  /** Each is concluded even if a different one fails. @returns Whether they have moved. */
+  private async conclude(moves: readonly PlannedMove[]): Promise<boolean> {
+    const outcomes = moves.map((planned) => this.handover.conclude(planned));
+    await Promise.allSettled(outcomes);
+    return (await Promise.all(outcomes)).every(Boolean);
+  }
+}

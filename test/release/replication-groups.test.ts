@@ -1,0 +1,127 @@
+/** A stack whose services share a local volume: it moves and fails over whole, with markers in the volume. */
+import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import { ReplicatedPair, type Server } from '../fixtures/replicated-pair.js';
+import { until } from '../fixtures/until.js';
+
+jest.setTimeout(300_000);
+
+const TOGETHER = {
+  'placement.label': 'shop',
+  'placement.policy': 'together',
+  'placement.enforcement': 'required',
+  'cluster.evacuate': 'refresh-migrate',
+  'boot.host_shutdown_timeout': '0',
+};
+const DATA = { data: { type: 'disk', pool: 'local', source: 'data', path: '/data' } };
+/** The database takes a while to become healthy. Each service notes its boot in the volume. */
+const BOOTS = { db: 'sleep 3; echo db >>/data/boots; touch /dev/ready', web: 'echo web >>/data/boots' };
+
+let pair: ReplicatedPair;
+
+const ok = (line: string): string => pair.ok(...line.split(' '));
+const refusal = (line: string): string => pair.refusal(...line.split(' '));
+const statuses = (): string[] => ok('protection list -f csv -c nfw').split('\n');
+const statusOf = (name: string): string => statuses().find((line) => line.startsWith(`${name},`)) ?? '';
+const fileOn = (server: Server, name: string): string => readFileSync(pair.poolPath(server, 'local', 'custom/default_data', name), 'utf8');
+const mark = (marker: string): string => pair.sh('web', `echo ${marker} | tee /root/marker >/data/marker; : >/data/boots`);
+
+function service(name: string, fields: object): string {
+  return `--- ${JSON.stringify({ kind: 'instance', name, image: 'bb', location: 'm1', config: TOGETHER, ...fields })}\n`;
+}
+
+async function expectWholeOn(server: Server, marker: string): Promise<void> {
+  await pair.untilRunsOn(server, 'web');
+  await until(() => fileOn(server, 'boots').includes('web'), 30_000, 'web to boot');
+  expect(ok('list -f csv -c nsL').split('\n')).toEqual([`db,RUNNING,${server}`, `job,STOPPED,${server}`, `web,RUNNING,${server}`]);
+  expect(pair.sh('web', 'cat /root/marker /data/marker')).toBe(`${marker}\n${marker}`);
+  expect(fileOn(server, 'boots')).toMatch(/db\nweb\n$/);
+  expect([...pair.doubles]).toEqual([]);
+}
+
+beforeAll(async () => {
+  pair = await ReplicatedPair.start();
+  pair.createPool('local', 'dir');
+  ok('profile device add default root disk path=/ pool=local');
+  ok('storage volume create local data --target m1');
+  const input = [
+    service('db', { devices: DATA }),
+    service('job', { depends_on: ['db'] }),
+    service('web', { devices: DATA, depends_on: ['job'] }),
+  ].join('');
+  pair.member('m1').ok(['apply', '-f', '-', '--set', 'compose.shop'], { client: 'ours', input });
+  for (const [name, boot] of Object.entries(BOOTS)) pair.sh(name, `echo '${boot}' >/boot.sh; echo '::once:/bin/sh /boot.sh' >/etc/inittab`);
+  pair.ok('config', 'set', 'db', 'healthcheck.command=test -e /dev/ready', 'healthcheck.interval=1s');
+  ok('stop job --force');
+});
+
+afterAll(() => pair.dispose());
+
+test('a stack without copies moves, is evacuated and returns', async () => {
+  expect(refusal('move web --target m2 --stateless --refresh')).toMatch(/also attached|does not have/);
+  mark('moved');
+  ok('stack move shop --target m2');
+  await expectWholeOn('m2', 'moved');
+  mark('evacuated');
+  ok('cluster evacuate m2 --force');
+  await expectWholeOn('m1', 'evacuated');
+  mark('restored');
+  ok('cluster restore m2 --force');
+  await expectWholeOn('m2', 'restored');
+});
+
+test('all services move back if one does not start', async () => {
+  const isOnM2 = `lxc.hook.pre-start=/usr/bin/test -d ${pair.poolPath('m2', 'local', 'custom/default_data')} #`;
+  pair.ok('config', 'set', 'web', `raw.lxc=${isOnM2}`);
+  mark('back');
+  expect(refusal('stack move shop --target m1')).toContain('moved back');
+  await expectWholeOn('m2', 'back');
+  ok('config unset web raw.lxc');
+});
+
+test('the shared volume is copied once, and the status names a service that would stay', async () => {
+  await pair.enableHealing(11);
+  ok('protection enable web --interval 1h');
+  expect(statusOf('db')).toMatch(/AUTOMATIC.*without instance ""job""/);
+  ok('protection enable job --interval 1h');
+  expect(statusOf('db')).not.toContain('job');
+  const carriers = `SELECT 'count ' || COUNT(*) FROM replicas WHERE instance_id IS NOT NULL AND volumes LIKE '%"custom"%'`;
+  expect(pair.ok('admin', 'sql', 'global', carriers)).toContain('count 1');
+  mark('asked');
+  ok('replication failover web');
+  await expectWholeOn('m1', 'asked');
+});
+
+test('healing takes the stack, and what the copy lacked becomes a snapshot', async () => {
+  for (const name of ['db', 'job', 'web']) await pair.untilCurrent(name);
+  mark('healed');
+  ok('replication sync web');
+  mark('late');
+  await pair.lose('m1', 'power loss');
+  await expectWholeOn('m2', 'healed');
+  await pair.bringBack();
+  for (const name of ['db', 'job', 'web']) await pair.untilCurrent(name);
+  const snapshot = /failover-[\d-]+/.exec(ok('storage volume snapshot list local data -f csv'))?.[0] ?? '';
+  expect(readFileSync(pair.poolPath('m2', 'local', 'custom-snapshots/default_data', snapshot, 'marker'), 'utf8')).toBe('late\n');
+});
+
+test('no service fails over while one would get an empty directory', async () => {
+  const source = join(pair.member('m2').dir, 'uploads');
+  ok(`config device add web uploads disk source=${source} path=/uploads source.create=true`);
+  expect(statusOf('web')).toMatch(/AUTOMATIC.*uploads.* does not come along/);
+  mark('rescued');
+  ok('replication sync web');
+  // The servers share one file system.
+  rmSync(source, { recursive: true });
+  expect(statusOf('db')).toMatch(/BLOCKED.*together with instance ""web"".*uploads/);
+  await pair.lose('m2', 'power loss');
+  const isRefused = (): boolean => /not restarted elsewhere/.test(pair.member('m1').log + pair.member('w').log);
+  await until(isRefused, 90_000, 'healing to refuse');
+  expect(refusal('replication failover db')).toContain('uploads');
+  expect(ok('list -f csv -c L')).toBe('m2\nm2\nm2');
+  expect(existsSync(source)).toBe(false);
+  mkdirSync(source);
+  ok('replication failover db');
+  await expectWholeOn('m1', 'rescued');
+});
