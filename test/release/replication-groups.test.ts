@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { ReplicatedPair, type Server } from '../fixtures/replicated-pair.js';
+import { otherThan, ReplicatedPair, type Server } from '../fixtures/replicated-pair.js';
 import { until } from '../fixtures/until.js';
 
 jest.setTimeout(300_000);
@@ -57,6 +57,20 @@ beforeAll(async () => {
 });
 
 afterAll(() => pair.dispose());
+
+test.each(['m1', 'm2'] as const)('a move away from %s is finished after its daemon has died', async (from) => {
+  const to = otherThan(from);
+  mark(from);
+  const client = pair.member(from).incusInBackground(['stack', 'move', 'shop', '--target', to]);
+  // The first dies before the commit, and the second between the starts.
+  const isReached = (): boolean => (from === 'm1' ? !pair.runsOn(from, 'db') : pair.runsOn(to, 'db'));
+  await until(isReached, 60_000, 'the move to get that far');
+  await pair.member(from).crash();
+  expect(await client).not.toBe(0);
+  await pair.member(from).launch();
+  await until(() => !/INTERRUPTED|CHANGING/.test(ok('stack list -f csv')), 90_000, 'the recovery');
+  await expectWholeOn(to, from);
+});
 
 test('a stack without copies moves, is evacuated and returns', async () => {
   expect(refusal('move web --target m2 --stateless --refresh')).toMatch(/also attached|does not have/);
