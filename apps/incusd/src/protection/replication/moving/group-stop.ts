@@ -53,7 +53,13 @@ export class GroupStop {
       await nested(
         instances,
         ({ id }, inner) => this.runtime.exclusive(id, 'move', inner),
-        () => this.volumes.whileUnchanged(instances, stoppedMs, () => this.handover.commit(caller, sent, options)).finally(conclude),
+        async () => {
+          try {
+            await this.volumes.whileUnchanged(instances, stoppedMs, () => this.handover.commit(caller, sent, options));
+          } finally {
+            await conclude();
+          }
+        },
       );
     } catch (error) {
       // A commit that reported an error may still have been applied.
