@@ -1,8 +1,8 @@
 /** Replicas on other members. A failover between members that answer loses nothing, so it shows what a replica holds. */
 import type { InstanceReplication } from '@incus/api/instances/replication.js';
 import assert from 'node:assert/strict';
-import { canCarryVolumes, isBroken, isInService, moveInstance } from '../relations.js';
-import { get, type Instance, MEMBERS, requireThat, SHARED_POOL, type World } from '../world.js';
+import { canCarryVolumes, isBroken, isInService, localVolumesOf, moveInstance, usersOf } from '../relations.js';
+import { get, type Instance, instanceKey, MEMBERS, requireThat, SHARED_POOL, volumeKey, type World } from '../world.js';
 import { inProject, type Reasons, type StepKind, UNINTERRUPTED } from './step.js';
 import type { FollowUp } from '../follow-up.js';
 
@@ -16,6 +16,15 @@ const reasonsAgainstReplicas = (world: World, instance: Instance): Reasons => ({
     canCarryVolumes(world, instance, member),
   ),
 });
+
+/** Replicated instances that share a local volume fail over together. */
+function failoverGroupOf(world: World, first: Instance): Set<Instance> {
+  const group = new Set([first]);
+  for (const instance of group)
+    for (const volume of localVolumesOf(world, instance))
+      for (const user of usersOf(world, volumeKey(volume)).filter(isReplicated)) group.add(user);
+  return group;
+}
 
 async function statusOfReplicas(then: FollowUp, { name, project }: Instance): Promise<string[]> {
   const { copies } = await then.read<InstanceReplication>(`/1.0/x-replication/${name}?project=${project}`);
@@ -93,7 +102,7 @@ export const REPLICATION_STEPS: Record<string, StepKind> = {
         command: `replication failover ${instance.name} --target ${member} ${inProject(instance)}`,
         effect(world) {
           requireThat(isInService(world, member) && get(world.instances, key).member !== member, 'a different member in service');
-          moveInstance(world, key, { member });
+          for (const one of failoverGroupOf(world, get(world.instances, key))) moveInstance(world, instanceKey(one), { member });
         },
         mayFail(world) {
           const present = get(world.instances, key);
