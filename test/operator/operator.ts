@@ -110,7 +110,7 @@ export class Operator {
     const { tenants = 0, stacks = 0 } = this.options;
     const random = new Seeded(~seed);
     if (random.chance(tenants) && hasRestic && !isReal && stacks < 1) return 'tenants';
-    return random.chance(stacks) ? 'stacks' : undefined;
+    return random.chance(stacks) && hasRestic ? 'stacks' : undefined;
   }
 
   private async playSpecial(name: SpecialRound, random: Seeded, seed: number, steps: number): Promise<{ report?: string; tries: Try[] }> {

@@ -8,10 +8,11 @@ import type { Seeded } from '../../simulation/seeded.js';
 import type { OperatedCluster } from '../cluster.js';
 import { disturb, untilIdle } from '../disturb.js';
 import type { Finding } from '../script.js';
-import { BLANK, MEMBERS, POOLS, type World } from '../world.js';
+import { BLANK, MEMBERS, POOLS, REPOSITORY, type World } from '../world.js';
 import { SERVICES, STACK_STEPS, type StackState, type StackStep } from './stack-steps.js';
 import type { Try } from '../tally.js';
 import { FollowUp } from '../follow-up.js';
+import { addRepository, deleteRepository } from '../steps/backups.js';
 
 /** Workflows are there for crashes, so this round has more of them than the others. */
 const KILL_FACTOR = 20;
@@ -45,6 +46,8 @@ export class StackRound {
   async run(steps: number): Promise<Finding | undefined> {
     const pool = this.random.pick(POOLS);
     this.script.push(`# in the pool ${pool}`);
+    const added = await this.cluster.run(OBSERVER, addRepository().command, REPOSITORY);
+    if (added.status !== 0) return { title: 'the repository cannot be added', details: [added.stderr] };
     for (let count = 0; count < steps; count++) {
       const choice = { pool, release: String(1000 + count), member: this.random.pick(MEMBERS.filter((one) => one !== this.state.member)) };
       const possible = Object.entries(STACK_STEPS).flatMap(([kind, { choose }]) => {
@@ -56,6 +59,7 @@ export class StackRound {
       const details = await this.take(kind, step).catch((error: unknown) => [messageOf(error)]);
       if (details.length > 0) return { title: `${kind}: the result is wrong`, details: [...details, ...this.cluster.errorsSince(began)] };
     }
+    await this.runAll(OBSERVER, [deleteRepository().command]);
     const { status, stderr } = await this.cluster.run(OBSERVER, 'stack down shop --volumes --yes');
     return status === 0 ? undefined : { title: 'the stack cannot be deleted', details: [stderr] };
   }

@@ -1,6 +1,6 @@
 /** The commands of a round on one stack, and what each must leave. Two services have a volume each. */
 import { query } from '../steps/step.js';
-import { POOLS } from '../world.js';
+import { POOLS, REPOSITORY } from '../world.js';
 
 export const SERVICES = ['db', 'web'] as const;
 
@@ -64,6 +64,7 @@ function documentsOf({ pool, release }: Omit<StackChoice, 'member'>, ofLastServi
         'user.note': release,
         // It needs a restart.
         'limits.kernel.nofile': release,
+        'backups.volumes': 'stack',
         'boot.host_shutdown_timeout': '1',
         'placement.label': 'shop',
         'placement.policy': 'together',
@@ -178,6 +179,15 @@ export const STACK_STEPS: Record<string, StackStepKind> = {
       const schedule = state.schedule === '' ? '@never' : '';
       return isUp(state) && { command: `config set ${SERVICES[0]} snapshots.schedule=${schedule}`, changes: { schedule } };
     },
+  },
+  'restore a stack from its backup': {
+    route: 'POST /1.0/x-stacks',
+    choose: (state, { member }) =>
+      isUp(state) && {
+        before: [`backup create ${REPOSITORY} --stack shop`, 'stack down shop --volumes --yes'],
+        command: `backup restore ${REPOSITORY} --stack shop --start --target ${member}`,
+        changes: { member, status: 'Running', checkpoint: undefined },
+      },
   },
   'take a stack down': {
     route: 'DELETE /1.0/x-stacks/{name}',

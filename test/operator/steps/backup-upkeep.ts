@@ -24,7 +24,7 @@ function restoreInPlace(choice: Choice): Step {
   // The model does not know whether the other devices of a backup still lead anywhere.
   const canStart = Object.keys({ ...chosen.disks, ...chosen.nics }).every((device) => device in volumes);
   return {
-    command: `backup restore ${REPOSITORY} ${chosen.name} --in-place ${canStart ? '--restart' : ''} ${inProject(chosen)}`,
+    command: `backup restore ${REPOSITORY} ${chosen.name} --in-place --discard ${canStart ? '--restart' : ''} ${inProject(chosen)}`,
     isAlone: true,
     effect(world, archive) {
       requireRepository(world);
@@ -45,7 +45,7 @@ function restoreVolumeInPlace(choice: Choice): Step {
   const namesakes = Object.values(choice.world.volumes).filter((one) => nameOfVolume(one) === nameOfVolume(saved));
   requireThat(namesakes.length === 1, 'a name that only one member has');
   return {
-    command: `backup restore ${REPOSITORY} --volume ${saved.pool}/${saved.name} --in-place ${inProject(saved)}`,
+    command: `backup restore ${REPOSITORY} --volume ${saved.pool}/${saved.name} --in-place --discard ${inProject(saved)}`,
     isAlone: true,
     effect(world, archive) {
       requireRepository(world);
