@@ -135,7 +135,8 @@ export class PortAllocator {
   }
 
   private portOf({ instance, device, options, hwaddr, mesh }: MeshNic, former: Freed | undefined): MeshPortRecord {
-    const isNew = instance.config['volatile.last_state.power'] === undefined;
+    // A restored instance has no power state either, and may take its place behind a forward again.
+    const isNew = instance.config['volatile.last_state.power'] === undefined && 'volatile.apply_template' in instance.config;
     const address = (field: Field): string | null =>
       new AddressChoice(this.tx, mesh, field).forNic({ hwaddr, configured: options[`${field}.address`], former: former?.[field], isNew });
     const subdomain = instance.project === mesh.project ? '' : this.labelOf(instance.project);
