@@ -36,7 +36,11 @@ export async function withDraft(
   work: () => Promise<void>,
 ): Promise<void> {
   const draft = await driver.snapshots.draft?.(spec, { pool: spec, from }, signal);
-  await work().finally(() => draft?.release());
+  try {
+    await work();
+  } finally {
+    await draft?.release();
+  }
 }
 
 /** @throws Fault `conflict` if the pool has a volume of this name */

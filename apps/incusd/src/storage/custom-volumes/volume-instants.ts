@@ -43,9 +43,15 @@ export class VolumeInstants {
     const to = this.mounts.usable(target.pool);
     const source = await copySource(this.mounts.usable(volume.pool), refOf(volume), to);
     const draft = await to.driver.snapshots.draft?.(to.spec, source, signal);
-    if (draft !== undefined) return this.frozen(reading, [target], copy).finally(() => draft.release());
-    this.warnIfWritten(caller, volume);
-    return copy();
+    if (draft === undefined) {
+      this.warnIfWritten(caller, volume);
+      return copy();
+    }
+    try {
+      await this.frozen(reading, [target], copy);
+    } finally {
+      await draft.release();
+    }
   }
 
   /** For a reader that freezes nothing. It needs no lock. */

@@ -113,8 +113,12 @@ export class DirTrees implements Trees {
 
   private discardDraft(mirror: Mirror): Promise<void> {
     const { target } = mirror.order;
-    return reporting(this.onProblem, `Failed to remove "${target}". The next start tries again`, () =>
-      mirror.close().finally(() => discardStaged(this, target, this.onProblem)),
-    );
+    return reporting(this.onProblem, `Failed to remove "${target}". The next start tries again`, async () => {
+      try {
+        await mirror.close();
+      } finally {
+        await discardStaged(this, target, this.onProblem);
+      }
+    });
   }
 }
