@@ -64,7 +64,7 @@ test('a remote client fills volumes once, and a failed copy does not count', () 
   writeFileSync(join(directory, 'data/db/rows'), 'edit');
   expect(run(`apply -f ${directory} --dry-run`)).toMatchObject({ status: 0, stderr: expect.stringMatching(/data has changed since/) });
   ok('stack down blog');
-  ok('stack up blog');
+  ok('stack up blog --yes');
   expect(sh('blog-app', 'cat /data/link /app.conf')).toBe('seedconf2');
 });
 
