@@ -12,7 +12,7 @@ import type { Stack } from '@incus/api/server/stack.js';
 import { ask, CorpusStack, type WritableMount } from '../fixtures/corpus-stack.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
-import { OciRegistry } from '../fixtures/oci-registry.js';
+import { busyboxImage } from '../fixtures/images/images.js';
 import { describeIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
@@ -28,7 +28,7 @@ const filesOf = (corpus: string): string[] =>
     .map((name) => join(corpus, name));
 const FILES = CORPORA.flatMap(filesOf);
 
-let registry: OciRegistry;
+let image: string;
 let top: string;
 const servers: TestDaemon[] = [];
 const results: { file: string; phase: string; verdict: string }[] = [];
@@ -56,16 +56,17 @@ function addPool(daemon: TestDaemon): void {
   ok(daemon, 'profile device add default root disk path=/ pool=default');
 }
 
-async function startServer(): Promise<TestDaemon> {
-  const daemon = await TestDaemon.start({ name: 'stack-data', flags: ['--fake'], environment: registry.environment });
+async function startServer({ isEmpty = false } = {}): Promise<TestDaemon> {
+  const daemon = await TestDaemon.start({ name: 'stack-data', flags: ['--fake'] });
   servers.push(daemon);
   addPool(daemon);
+  if (!isEmpty) ok(daemon, `image import ${image} --alias base`);
   return daemon;
 }
 
 /** @returns Undefined for a file that is refused or fails, which it reports */
 async function deploy(file: string, phase: string, daemon: TestDaemon, member = ''): Promise<CorpusStack | undefined> {
-  const stack = new CorpusStack(file, join(top, phase, `s${FILES.indexOf(file)}`), `${new URL(registry.url).host}/app`);
+  const stack = new CorpusStack(file, join(top, phase, `s${FILES.indexOf(file)}`));
   let isAccepted = false;
   try {
     await stack.load(daemon, member);
@@ -116,6 +117,7 @@ async function judgeFailover(stack: CorpusStack, other: TestDaemon, obstacles: r
 async function failOver(files: readonly string[], cluster: FakeCluster): Promise<void> {
   const home = cluster.member(1);
   addPool(home);
+  cluster.importImage('base');
   ok(home, 'config set cluster.offline_threshold=20 cluster.healing_threshold=20');
   const deployed: { file: string; stack: CorpusStack; obstacles: string[] }[] = [];
   for (const file of files) {
@@ -143,17 +145,15 @@ function printCount(corpus: string): void {
 describeIf(FILES.length > 0, 'needs Compose files in INCUS_TEST_CORPUS')('published Compose files', () => {
   beforeAll(async () => {
     top = mkdtempSync(join(tmpdir(), 'incus-ts-corpus-'));
-    registry = await OciRegistry.start();
-    registry.publish('app', 'latest', { isBare: true });
+    image = (await busyboxImage(join(top, 'image'))).metadataPath;
   });
 
   afterEach(async () => {
     for (const server of servers.splice(0)) await server.discard();
   });
 
-  afterAll(async () => {
+  afterAll(() => {
     CORPORA.forEach(printCount);
-    await registry.stop();
     rmSync(top, { recursive: true });
   });
 
@@ -170,7 +170,7 @@ describeIf(FILES.length > 0, 'needs Compose files in INCUS_TEST_CORPUS')('publis
 
   test('restore', async () => {
     const server = await startServer();
-    const empty = await startServer();
+    const empty = await startServer({ isEmpty: true });
     writeFileSync(join(top, 'password'), 'secret');
     for (const one of servers) ok(one, `backup repository create offsite ${top}/repository --password-file ${top}/password`);
     for (const file of FILES) {
@@ -184,7 +184,7 @@ describeIf(FILES.length > 0, 'needs Compose files in INCUS_TEST_CORPUS')('publis
 
   test('failover', async () => {
     for (let first = 0; first < FILES.length; first += STACKS_PER_CLUSTER) {
-      const cluster = await FakeCluster.startIn(registry.environment, 'stack-data', 3);
+      const cluster = await FakeCluster.start('stack-data', 3);
       await failOver(FILES.slice(first, first + STACKS_PER_CLUSTER), cluster).finally(() => cluster.dispose());
     }
     expect(failuresOf('failover')).toEqual([]);
