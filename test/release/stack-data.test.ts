@@ -12,6 +12,7 @@ import type { Stack } from '@incus/api/server/stack.js';
 import { ask, CorpusStack, type WritableMount } from '../fixtures/corpus-stack.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
+import { powerOff } from '../fixtures/fence.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 import { describeIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
@@ -128,7 +129,7 @@ async function failOver(files: readonly string[], cluster: FakeCluster): Promise
       report(file, 'failover', failed(error));
     }
   }
-  await home.crash();
+  await powerOff(home);
   for (const { stack } of deployed) stack.loseHostPaths();
   // The blocked ones last, when healing has had its turn.
   for (const { file, stack, obstacles } of deployed.sort((a, b) => a.obstacles.length - b.obstacles.length))
@@ -185,7 +186,10 @@ describeIf(FILES.length > 0, 'needs Compose files in INCUS_TEST_CORPUS')('publis
   test('failover', async () => {
     for (let first = 0; first < FILES.length; first += STACKS_PER_CLUSTER) {
       const cluster = await FakeCluster.start('stack-data', 3);
-      await failOver(FILES.slice(first, first + STACKS_PER_CLUSTER), cluster).finally(() => cluster.dispose());
+      await failOver(FILES.slice(first, first + STACKS_PER_CLUSTER), cluster).finally(async () => {
+        for (const index of [1, 2, 3]) await powerOff(cluster.member(index));
+        await cluster.dispose();
+      });
     }
     expect(failuresOf('failover')).toEqual([]);
   });
