@@ -160,3 +160,27 @@ test('a copy takes the right to read the files of its source', async () => {
     expect(await viewer.errorOf('POST', `${VOLUMES}?project=own`, { name: 'copy', source })).toBe(takesVolume('private'));
   }
 });
+
+test('scheduled drills and wider backups take the rights of their work, but keeping or ending them does not', async () => {
+  await slice.ok('POST', '/1.0/profiles', { name: 'backed-up' });
+  const operator = await operatorOf(
+    'scheduled',
+    { data: disk('private') },
+    { role: 'operator', type: 'storage_volume', name: 'pool/granted' },
+    { role: 'operator', type: 'profile', name: 'backed-up' },
+  );
+  const path = '/1.0/instances/scheduled';
+  const set = (config: object, at = path): Promise<string> => operator.errorOf('PATCH', at, { config });
+  const takesProject = '"operator" on project "default"';
+  expect(await set({ 'backups.drill.schedule': '@weekly' })).toContain(takesProject);
+  expect(await set({ 'backups.volumes': 'stack' })).toContain(takesProject);
+  expect(await set({ 'backups.volumes': 'attached' }, '/1.0/profiles/backed-up')).toContain(takesProject);
+  expect(await set({ 'backups.volumes': 'attached' })).toBe(takesVolume('private'));
+  await slice.ok('PATCH', path, { devices: { data: disk('granted') } });
+  expect(await set({ 'backups.volumes': 'attached' })).toBe('');
+
+  const config = { 'backups.drill.schedule': '@weekly', 'backups.volumes': 'stack' };
+  await slice.ok('PATCH', path, { config, devices: { data: disk('private') } });
+  expect(await set({ 'user.a': '1' })).toBe('');
+  expect(await set({ 'backups.drill.schedule': '@never', 'backups.volumes': 'attached' })).toBe('');
+});

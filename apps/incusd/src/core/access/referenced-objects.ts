@@ -6,7 +6,7 @@ import { findNetwork } from '@incus/db/repositories/networks/networks.repository
 import { getProfileDefinition, profileExists } from '@incus/db/repositories/projects/profiles.repository.js';
 import { effectiveProjectOf, findProject, type ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { demand, isUnlimited, may } from './authorizer.js';
+import { demand, demandInProject, isUnlimited, may } from './authorizer.js';
 import type { Caller } from './caller.js';
 import { FEATURE_OF, type ObjectRef, projectObject } from './entitlements.js';
 import { seesInherited } from './rights.js';
@@ -53,7 +53,27 @@ export function demandReferences(view: View, caller: Caller, project: string, af
   const dependent = new Set(known.filter((disk) => isDependentDisk(disk)).map(accessOf));
   for (const disk of devices.filter((device) => isDependentDisk(device) && !dependent.has(accessOf(device))))
     demand(caller, 'can_edit', customVolume(view, project, disk['pool'] ?? '', disk['source'] ?? ''));
+  demandScheduledWork(view, caller, project, after, before);
 }
+
+/** Scheduled drills and backups have no caller, so whoever turns them on or widens them needs their rights. */
+function demandScheduledWork(view: View, caller: Caller, project: string, after: DeviceOwner, before?: DeviceOwner): void {
+  const config = expandedConfig(view, project, after);
+  const former = before === undefined ? {} : expandedConfig(view, project, before);
+  const drills = config['backups.drill.schedule'] || '@never';
+  if (drills !== '@never' && drills !== former['backups.drill.schedule']) demandInProject(caller, 'can_create_instances', project);
+  if (backupScopeOf(config) <= backupScopeOf(former)) return;
+  // A stack and a profile reach further instances, also those that join later.
+  if (config['backups.volumes'] === 'stack' || after.profiles === undefined) demandInProject(caller, 'can_create_instances', project);
+  const own = new Set(Object.values(after.devices));
+  for (const disk of expandedDevices(view, project, after).filter((device) => isVolume(device) && !isDependentDisk(device))) {
+    const volume = customVolume(view, project, disk['pool'] ?? '', disk['source'] ?? '');
+    if (own.has(disk) || !may(caller, 'can_manage_backups', { ...volume, project })) demand(caller, 'can_manage_backups', volume);
+  }
+}
+
+/** Each scope includes the lower ones. */
+const backupScopeOf = (config: ConfigMap): number => ['attached', 'stack'].indexOf(config['backups.volumes'] ?? '');
 
 /** As {@link demandReferences}, for the ACLs and zones in the configuration of a network. @throws Fault `forbidden` */
 export function demandNetworkReferences(view: View, caller: Caller, project: string, after: ConfigMap, before: ConfigMap): void {
@@ -108,6 +128,9 @@ function layersOf(view: View, project: string, owner: DeviceOwner): DeviceOwner[
 const expandedDevices = (view: View, project: string, owner: DeviceOwner): Device[] => [
   ...new Map(layersOf(view, project, owner).flatMap(({ devices }) => Object.entries(devices))).values(),
 ];
+
+const expandedConfig = (view: View, project: string, owner: DeviceOwner): ConfigMap =>
+  Object.fromEntries(layersOf(view, project, owner).flatMap(({ config }) => Object.entries(config).filter(([, value]) => value !== '')));
 
 const networkOwners = (view: View, project: string, owner: DeviceOwner): string[] =>
   layersOf(view, project, owner).flatMap(({ config }) => networkOwnerOf(config) ?? []);
