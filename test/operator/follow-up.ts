@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { OperatedCluster } from './cluster.js';
-import { query } from './steps/step.js';
+import { query } from './query.js';
 
 /** The further commands of a step. Each method throws if the cluster answers differently. */
 export class FollowUp {

@@ -16,6 +16,7 @@ import { powerOff } from '../fixtures/fence.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 import { describeIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
+import { quickRepository } from '../fixtures/restic-repository.js';
 
 jest.setTimeout(3_600_000);
 
@@ -173,6 +174,7 @@ describeIf(FILES.length > 0, 'needs Compose files in INCUS_TEST_CORPUS')('publis
     const server = await startServer();
     const empty = await startServer({ isEmpty: true });
     writeFileSync(join(top, 'password'), 'secret');
+    await quickRepository(join(top, 'repository'), 'secret');
     for (const one of servers) ok(one, `backup repository create offsite ${top}/repository --password-file ${top}/password`);
     for (const file of FILES) {
       const stack = await deploy(file, 'restore', server);

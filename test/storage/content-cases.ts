@@ -24,7 +24,7 @@ type BringsNoFiles =
   | `${Contract}.${'list' | 'rename' | 'delete' | 'finish' | 'undo' | 'has' | 'validate' | 'send' | 'update'}${string}`
   | `${Contract}.${'path' | 'activate' | 'deactivate'}`
   | `volumes.${'surrender' | 'flush' | 'empty' | 'exists' | 'setSize' | 'delegate' | 'openFiles' | 'usageBytes' | 'prepare' | 'checkForeignObjects'}`
-  | `snapshots.${'directory' | 'areAtomic' | 'rewrite' | 'capture' | 'canCapture' | 'mark'}`
+  | `snapshots.${'directory' | 'areAtomic' | 'rewrite' | 'draft' | 'capture' | 'canCapture' | 'mark'}`
   | `transfers.${'types' | 'canStreamSnapshots'}`;
 
 /** Only cluster members send these, and only volumes that have passed the check on arrival there. */

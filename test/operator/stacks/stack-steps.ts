@@ -1,5 +1,5 @@
 /** The commands of a round on one stack, and what each must leave. Two services have a volume each. */
-import { query } from '../steps/step.js';
+import { query } from '../query.js';
 import { POOLS, REPOSITORY } from '../world.js';
 
 export const SERVICES = ['db', 'web'] as const;

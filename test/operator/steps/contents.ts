@@ -1,7 +1,8 @@
 /** What lies inside an instance, a volume or a bucket. The model keeps only the marker, so each step removes the rest again. */
 import assert from 'node:assert/strict';
 import { BLANK, type Instance, requireThat, UPLOAD, type Volume } from '../world.js';
-import { type Choice, inProject, query, type StepKind, UNINTERRUPTED } from './step.js';
+import { type Choice, inProject, type StepKind, UNINTERRUPTED } from './step.js';
+import { query } from '../query.js';
 import { aBucket, anInstance, aVolume, BUCKET, INSTANCE, type Target, VOLUME } from './targets.js';
 import { stopped } from '../relations.js';
 

@@ -1,5 +1,6 @@
 /** PATCH and PUT of a field that the model does not keep. It must read back, and nothing else may change. */
-import { type Choice, query, type StepKind } from './step.js';
+import type { Choice, StepKind } from './step.js';
+import { query } from '../query.js';
 import { aBucket, anInstance, aSnapshot, aVolume, BUCKET, INSTANCE, oneOf, type Target, VOLUME } from './targets.js';
 
 const description = (choice: Choice): object => ({ description: choice.name('n', 1000) });

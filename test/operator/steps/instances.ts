@@ -1,7 +1,8 @@
 /** The life of an instance. */
 import { dependentsOf, isBroken, isInService, putInstance, stopped } from '../relations.js';
 import { BLANK, get, type Instance, instanceKey, isEmpty, type Place, requireThat, take, volumeKey, type World } from '../world.js';
-import { type Choice, inProject, onMember, query, type Step, type StepKind } from './step.js';
+import { type Choice, inProject, onMember, type Step, type StepKind } from './step.js';
+import { query } from '../query.js';
 
 export const isStopped = ({ status }: Instance): boolean => status === 'Stopped';
 const isRunning = (instance: Instance): boolean => !isStopped(instance);

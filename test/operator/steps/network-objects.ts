@@ -1,6 +1,7 @@
 /** ACLs, address sets, zones, records, forwards and load balancers. The model has the description of each, by its path. */
 import { add, get, requireThat, take, type World } from '../world.js';
-import { type Choice, query, type Step, type StepKind } from './step.js';
+import type { Choice, Step, StepKind } from './step.js';
+import { query } from '../query.js';
 
 interface ObjectKind {
   /** Of one object, as in `openapi.json`. */

@@ -68,10 +68,6 @@ export const UNINTERRUPTED = { isAlone: true, isUndisturbed: true } as const;
 export const reasonsToRefuse = (step: Step, world: World): string[] =>
   Object.entries(step.mayFail?.(world) ?? {}).flatMap(([reason, holds]) => (holds ? reason : []));
 
-/** Commands are split at spaces, so the body has none. */
-export const query = (method: string, url: string, body?: unknown): string =>
-  `query --wait -X ${method} ${url} ${body === undefined ? '' : `-d ${JSON.stringify(body).replaceAll(' ', '\\u0020')}`}`;
-
 export const inProject = ({ project }: Pick<Place, 'project'>): string => `--project ${project}`;
 export const onMember = (place: Place): string => `${inProject(place)} --target ${place.member}`;
 

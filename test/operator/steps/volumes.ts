@@ -1,7 +1,8 @@
 /** Custom volumes. */
 import { countsAsMounted, follow, isDependent, isMounted, moveVolume, putVolume, reaches, usersOf } from '../relations.js';
 import { BLANK, get, isEmpty, NOTHING, type Place, requireThat, SHARED_POOL, take, type Volume, volumeKey, type World } from '../world.js';
-import { type Choice, onMember, query, type Step, type StepKind } from './step.js';
+import { type Choice, onMember, type Step, type StepKind } from './step.js';
+import { query } from '../query.js';
 
 export const newVolume = (place: Place, type: Volume['type']): Volume => ({ ...place, type, marker: BLANK, snapshots: {}, hints: {} });
 

@@ -1,9 +1,8 @@
 /** A key whose value names other objects says so in its rule. Renames and forms read that (decision 98). */
-import type { KeyReference } from '../server/metadata.js';
 import type { Check } from './value-checks.js';
 
 export interface Reference {
-  readonly kind: KeyReference['kind'] | 'instance' | 'integration' | 'member';
+  readonly kind: 'acl' | 'group' | 'instance' | 'integration' | 'interface' | 'member' | 'network' | 'pool' | 'repository' | 'zone';
   /** The value has several items, separated by commas. */
   readonly list?: true;
   /** What stands before the name. */

@@ -2,7 +2,7 @@ import { invalid } from '@incus/base/fault.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
-import { withoutIdentity } from '@incus/api/instances/copy-rules.js';
+import { withoutIdentity } from '@incus/api/server/copy-rules.js';
 import type { Layer } from '../create/new-instance-planner.js';
 
 /** Keys and device options that replace those of the instance in a backup, but not those of its snapshots. An empty value removes one. */

@@ -32,7 +32,7 @@ import { DependentArchives, type ImportedDependent, withoutAbsentDependents } fr
 import { reportOutdated } from '../devices/device-rules.js';
 import { followReferences } from './export-references.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
-import { isCopyOfService } from '@incus/api/instances/copy-rules.js';
+import { isCopyOfService } from '@incus/api/server/copy-rules.js';
 import { HostPaths } from '../devices/host-paths.js';
 
 /** The client's choices for an import. Empty: as in the backup. */

@@ -12,7 +12,7 @@ import type { ProfileDefinition } from '@incus/db/repositories/projects/profiles
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { getStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import { isCopyOfService, withoutIdentity } from '@incus/api/instances/copy-rules.js';
+import { isCopyOfService, withoutIdentity } from '@incus/api/server/copy-rules.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { demandReferences } from '../../../core/access/referenced-objects.js';
 import { InstanceVolumes } from '../../../storage/instance-volumes/instance-volumes.port.js';

@@ -4,7 +4,7 @@ import type { InstancePost, InstancesPost } from '@incus/api/instances/instance.
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import type { Store } from '@incus/db/store/store.js';
-import { isCopyOfService, withoutIdentity } from '@incus/api/instances/copy-rules.js';
+import { isCopyOfService, withoutIdentity } from '@incus/api/server/copy-rules.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { demandInstanceFiles } from '../../../core/access/referenced-objects.js';
 import { ServerCertificate } from '../../../core/member/certificate.js';

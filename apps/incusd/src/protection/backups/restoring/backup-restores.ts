@@ -10,7 +10,7 @@ import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { takeSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
 import { expand, findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import { isCopyOfService } from '@incus/api/instances/copy-rules.js';
+import { isCopyOfService } from '@incus/api/server/copy-rules.js';
 import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { isRootDisk } from '@incus/api/devices/devices.js';
 import { Undo } from '@incus/base/undo.js';

@@ -41,11 +41,12 @@ export class RestoreChecks {
   ): Promise<Map<string, string>> {
     const ids = new Set(wanted.map(({ backup }) => backup.id));
     for (const id of this.descriptions.keys()) if (!ids.has(id)) this.descriptions.delete(id);
-    const inTime = AbortSignal.any([signal, AbortSignal.timeout(READING_MS)]);
+    const late = AbortSignal.timeout(READING_MS);
+    const inTime = AbortSignal.any([signal, late]);
     const problems = new Map<string, string>();
     for (const { id, repository, backup } of wanted) {
       try {
-        if (!this.descriptions.has(backup.id) && !inTime.aborted)
+        if (!this.descriptions.has(backup.id) && !late.aborted)
           this.descriptions.set(backup.id, await describedInstance({ restic: await this.restics.of(repository), backup }, inTime));
         const described = this.descriptions.get(backup.id);
         if (described !== undefined) this.store.readNow((view) => this.check(view, id, described, backup));

@@ -8,7 +8,7 @@ import type { View } from '@incus/db/store/store.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
 import { isRootDisk } from '@incus/api/devices/devices.js';
 import { isTrue, listItems } from '@incus/api/values/go-text.js';
-import { copyRuleOfKey, copyRuleOfOption } from '@incus/api/instances/copy-rules.js';
+import { copyRuleOfKey, copyRuleOfOption } from '@incus/api/server/copy-rules.js';
 import { SERVICE_KEY } from '@incus/api/server/stack.js';
 import { networkOwnerOf } from '@incus/api/instances/oci-network.js';
 import { mountsPart } from '../core/host-data.js';

@@ -7,7 +7,7 @@ import { findAppliedSetById, type KeptPath } from '@incus/db/repositories/projec
 import type { Store } from '@incus/db/store/store.js';
 import { mountPointsBelow } from '@incus/drivers/host/disks/mount.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
-import { usedBytes } from '@incus/drivers/host/files/tree-facts.js';
+import { usedBytes } from '@incus/drivers/host/disks/tree-facts.js';
 import { isPresent, lstat, mkdir, readdir, realpath, statfs } from '@incus/drivers/host/lanes/files.js';
 import { syncFileSystem } from '@incus/drivers/storage/trees/durable.js';
 import { Mirror } from '@incus/drivers/storage/trees/mirror.js';

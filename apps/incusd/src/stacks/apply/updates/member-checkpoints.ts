@@ -3,7 +3,7 @@ import { conflict } from '@incus/base/fault.js';
 import { listInstancesByIds } from '@incus/db/repositories/instances/instances.repository.js';
 import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { hasChangedSince } from '@incus/drivers/host/files/tree-facts.js';
+import { hasChangedSince } from '@incus/drivers/host/disks/tree-facts.js';
 import type { Draft } from '@incus/drivers/storage/contract/snapshots.js';
 import { FILE_TICK_MS } from '@incus/drivers/storage/transport/doubted-files.js';
 import type { Mirror } from '@incus/drivers/storage/trees/mirror.js';

@@ -1,5 +1,5 @@
 /** What a copy, a restore under a new name and a drill do with each key and device option. A test fails for one without a rule. */
-import { APPLY_KEYS } from '../server/apply.js';
+import { APPLY_KEYS } from './apply.js';
 import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 
 /**

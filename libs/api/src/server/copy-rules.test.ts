@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { DEVICE_KINDS } from '../devices/device-kinds.js';
 import { copyRuleOfKey, copyRuleOfOption, withoutIdentity } from './copy-rules.js';
-import { INSTANCE_CONFIG_KEYS } from './instance-config-keys.js';
+import { INSTANCE_CONFIG_KEYS } from '../instances/instance-config-keys.js';
 
 test('each key and device option has a rule in copy-rules.ts', () => {
   const options = Object.entries(DEVICE_KINDS).flatMap(([kind, { rules }]) =>
