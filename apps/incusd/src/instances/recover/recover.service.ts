@@ -110,7 +110,7 @@ export class RecoverService {
     );
     for (const { spec, volumes: found } of scanned) {
       for (const volume of found) {
-        for (const error of missingFor(view, volume, onPools)) errors.add(error);
+        for (const error of missingFor(view, volume)) errors.add(error);
         volumes.push({
           name: volume.name,
           ...summaryOf(volume),
@@ -122,7 +122,7 @@ export class RecoverService {
     const skipped = scanned.flatMap(({ problems }) => problems);
     // Incus clients show only these errors and retry until there are none. So skipped volumes are listed only when that blocks nothing.
     if (volumes.length === 0 && scanned.every(({ isKnown }) => isKnown)) for (const problem of skipped) errors.add(problem);
-    const assumptions = scanned.flatMap((pool) => pool.volumes.flatMap(assumptionsOf));
+    const assumptions = scanned.flatMap((pool) => pool.volumes.flatMap((found) => assumptionsOf(view, found, onPools)));
     return {
       UnknownVolumes: volumes.length === 0 ? null : volumes,
       DependencyErrors: errors.size === 0 ? null : [...errors],
@@ -138,20 +138,24 @@ function summaryOf(found: Found): Pick<UnknownVolume, 'type' | 'snapshotCount'> 
   return { type: found.config.container.type, snapshotCount: found.config.snapshots.length };
 }
 
-const assumptionsOf = (found: Found): string[] =>
-  found.kind !== 'instance'
-    ? []
-    : found.assumptions.map((text) => `Instance ${quote(found.name)} in project ${quote(found.project)}: ${text}`);
+/** @param onPools The custom volumes that are recovered with it. */
+function assumptionsOf(view: View, found: Found, onPools: ReadonlySet<string>): string[] {
+  if (found.kind !== 'instance') return [];
+  const volumes = findProject(view, found.project) === undefined ? [] : volumesOf(view, found);
+  const missing = volumes
+    .filter((key) => findStorageVolume(view, key) === undefined && !onPools.has(textOf(key)))
+    .map((key) => `${textOf(key)} is missing. Recover or create it before you use the instance`);
+  return [...found.assumptions, ...new Set(missing)].map(
+    (text) => `Instance ${quote(found.name)} in project ${quote(found.project)}: ${text}`,
+  );
+}
 
 async function leaveAll(scanned: readonly ScannedPool[]): Promise<void> {
   for (const { leave } of scanned) await leave();
 }
 
-/**
- * The objects that must exist before a volume can be recovered, worded as in Incus.
- * @param onPools The custom volumes that are recovered with it.
- */
-function missingFor(view: View, volume: Found, onPools: ReadonlySet<string>): string[] {
+/** The objects that must exist before a volume can be recovered, worded as in Incus. */
+function missingFor(view: View, volume: Found): string[] {
   if (findProject(view, volume.project) === undefined) return [`Project ${quote(volume.project)}`];
   if (volume.kind !== 'instance') return [];
   const { profiles, expandedDevices } = volume.config.container;
@@ -166,9 +170,5 @@ function missingFor(view: View, volume: Found, onPools: ReadonlySet<string>): st
   const missingNetworks = networks
     .filter((name) => findNetwork(view, '', networkProject, name) === undefined)
     .map((name) => `Network ${quote(name)} in project ${quote(volume.project)}`);
-  const missingVolumes = volumesOf(view, volume)
-    .filter((key) => findStorageVolume(view, key) === undefined)
-    .map(textOf)
-    .filter((text) => !onPools.has(text));
-  return [...missingProfiles, ...missingNetworks, ...missingVolumes];
+  return [...missingProfiles, ...missingNetworks];
 }

@@ -1,4 +1,15 @@
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, unlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { parse, stringify } from 'yaml';
@@ -182,7 +193,7 @@ describe('recovery after a crash', () => {
     const read = await described();
     await lose('instances', 'storage_volumes');
     mkdirSync(place('containers', 'a', 'rootfs'), { recursive: true });
-    const devices = { d: { type: 'disk', path: '/d', pool: 'pool', source: 'gone' } };
+    const devices = { d: { type: 'disk', path: '/d', pool: 'pool', source: 'gone', dependent: 'true' } };
     writeFileSync(place('containers', 'a', 'backup.yaml'), stringify({ ...read, container: { ...read['container'], name: 'a', devices } }));
     const { error } = await slice.ask('POST', '/internal/recover/import', known);
     rmSync(place('containers', 'a'), { recursive: true });
@@ -294,6 +305,19 @@ describe('recovery', () => {
     rmSync(path);
     writeFileSync(path, text);
     await recover();
+  });
+
+  test('brings back an instance without its custom volume, which a later run adds', async () => {
+    await slice.ok('POST', '/1.0/storage-pools/pool/volumes/custom', { name: 'v' });
+    await slice.ok('PATCH', '/1.0/instances/c', { devices: { data: { type: 'disk', pool: 'pool', source: 'v', path: '/v' } } });
+    await lose('instances', 'storage_volumes');
+    renameSync(place('custom', 'default_v'), join(slice.dir, 'away'));
+    expect(await validate()).toMatchObject({ DependencyErrors: null, Assumptions: [expect.stringMatching(/"c".*"v".* is missing/)] });
+    await recover();
+    expect(await done('PUT', '/1.0/instances/c/state', { action: 'start' })).toMatch(/"data".*"v"/);
+    renameSync(join(slice.dir, 'away'), place('custom', 'default_v'));
+    await recover();
+    expect(await done('PUT', '/1.0/instances/c/state', { action: 'start' })).toBe('');
   });
 
   test('names every damaged volume, and recovers the others', async () => {

@@ -5,6 +5,7 @@ import { architectureId, architectureOfNode } from '@incus/api/values/architectu
 import { quote } from '@incus/api/values/go-text.js';
 import { isUserKey } from '@incus/api/instances/instance-config.js';
 import { expand, findInstance, type NewInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { instancesNaming } from '@incus/db/repositories/admission/disk-volumes.js';
 import { getProfile } from '@incus/db/repositories/projects/profiles.repository.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { insertStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
@@ -114,7 +115,7 @@ export class RecoveryWriter {
       view,
       this.checks,
       { ...judged, ...layered(own, expanded) },
-      { stored, paths, knownDevices: expanded.devices, isArriving: true, together: [] },
+      { stored, paths, knownDevices: expanded.devices, isArriving: true, isRestore: true, together: [] },
     );
     const instance: NewInstance = {
       ...{ ...judged, ...own, project, profileProject },
@@ -123,6 +124,7 @@ export class RecoveryWriter {
       description: container.description,
       createdAt: container.createdAt ?? clock.timestamp(),
       profiles: container.profiles,
+      isRestore: true,
     };
     return { pool, found, instance, profiles, spareUuid: randomUUID() };
   }
@@ -145,7 +147,8 @@ export class RecoveryWriter {
   private async insertVolume(tx: Tx, caller: Caller, pool: ScannedPool, found: FoundVolume, attached: readonly string[]): Promise<void> {
     const { contentType, snapshots } = found;
     const key = { ...keyOf(tx, pool, found), nodeId: this.thisMember.id };
-    const isShared = contentType === 'block' && attached.indexOf(textOf(key)) !== attached.lastIndexOf(textOf(key));
+    const recoveredEarlier = instancesNaming(tx, key).filter(({ nodeId }) => nodeId === key.nodeId);
+    const isShared = contentType === 'block' && recoveredEarlier.length + attached.filter((one) => one === textOf(key)).length > 1;
     const config = withPoolPresets(pool.spec.config, 'custom', isShared ? { 'security.shared': 'true' } : {}, contentType);
     const createdAt = clock.timestamp();
     await insertStorageVolume(tx, { ...key, contentType, description: '', createdAt, config });
