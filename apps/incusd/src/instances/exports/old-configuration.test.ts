@@ -214,6 +214,22 @@ test('a snapshot does not get the namesake of its volume after one of the two ha
   expect((await restore('left')).warning).toContain('is out of reach');
 });
 
+test('after its move, a snapshot gets the volume that follows it, but none that is created or renamed there', async () => {
+  await must('POST', 'projects', { name: 'later', config: { 'features.profiles': 'false' } });
+  const names = ['created', 'renamed', 'follows'];
+  for (const name of names) await must('POST', VOLUMES, { name });
+  await createWithSnapshot('ahead', Object.fromEntries(names.map((name) => [name, { ...disk(name), path: `/${name}` }])));
+  await setDevices('ahead', {});
+  await must('POST', 'instances/ahead', { migration: true, project: 'later' });
+
+  for (const name of ['created', 'spare']) await must('POST', `${VOLUMES}?project=later`, { name });
+  await must('POST', `${VOLUMES}/spare?project=later`, { name: 'renamed' });
+  await must('POST', `${VOLUMES}/follows`, { name: 'follows', pool: 'pool', project: 'later' });
+  await must('PUT', 'instances/ahead?project=later', { restore: 's' });
+  const { devices } = await show('ahead?project=later');
+  expect(names.map((name) => devices[name]?.['source'])).toEqual(['created (deleted)', 'renamed (deleted)', 'follows']);
+});
+
 test('a deletion that waits behind the rename of its snapshot leaves the renamed snapshot', async () => {
   await createWithSnapshot('raced', {});
   const id = slice.store.readNow((view) => getInstance(view, 'default', 'raced').id);

@@ -5,7 +5,7 @@ import { requireBackupsAllowed, requireSnapshotsAllowed } from '../admission/pro
 import { storageVolumes } from '../../entities/all.js';
 import type { Tx, View } from '../../store/store.js';
 import { replaceConfig } from '../core/config-rows.js';
-import { followVolume, markDisksLeftBy, markDisksOfDeleted } from './volume-users.js';
+import { followVolume, markDisksLeftBy, markDisksOfDeleted, markDisksOfFormer } from './volume-users.js';
 
 export {
   findStorageVolume,
@@ -46,6 +46,7 @@ export async function insertStorageVolume(tx: Tx, volume: NewStorageVolume): Pro
   if (findStorageVolume(tx, volume) !== undefined) throw conflict('Volume by that name already exists');
   refuseWitness(tx, volume.nodeId, 'storage volumes');
   admitVolume(tx, volume);
+  if (volume.type === 'custom') markDisksOfFormer(tx, volume);
   const id = tx.nextId('storage_volumes');
   tx.run(
     `INSERT INTO storage_volumes (id, name, storage_pool_id, node_id, type, description, project_id, content_type, creation_date)
@@ -118,6 +119,8 @@ export async function moveStorageVolume(tx: Tx, id: number, to: Omit<VolumeKey, 
   const nodeId = to.nodeId ?? from.nodeId;
   admitVolumeMove(tx, from, to);
   if (nodeId !== undefined) refuseWitness(tx, nodeId, 'storage volumes');
+  // A volume that keeps its pool and name may be following its instance.
+  if (to.pool !== from.pool || to.name !== from.name) markDisksOfFormer(tx, { ...to, nodeId });
   markDisksLeftBy(tx, from, { ...to, nodeId });
   if (to.project === from.project) followVolume(tx, from, to);
   await tx.manager.update(

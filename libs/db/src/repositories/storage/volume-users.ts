@@ -1,6 +1,7 @@
 /** The instances, profiles and snapshots whose own disks name a custom volume. Members may each have a volume of one name. */
 import { isDependentDisk } from '@incus/api/devices/devices.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { isFalse } from '@incus/api/values/go-text.js';
 import type { Tx, View } from '../../store/store.js';
 import { markedAsDeleted } from '../admission/deleted-volumes.js';
 import {
@@ -8,6 +9,7 @@ import {
   type DiskOwner,
   DiskVolumes,
   holdersOf,
+  instancesNaming,
   namesVolume,
   ownersOfSource,
   sourceRange,
@@ -107,6 +109,35 @@ export function markDisksOfMoved(tx: Tx, instanceId: number, from: DiskOwner, to
       return former === undefined || next === undefined || former.id === next.id ? [] : [[name, marked(tx, disk, name, id)] as const];
     });
     if (changed.length > 0) setSnapshotDevices(tx, id, { ...devices, ...Object.fromEntries(changed) });
+  }
+}
+
+/**
+ * The same before a volume takes a free name: snapshots that have this name mean a volume that is elsewhere or gone. An instance that has
+ * such a disk attached waits for the new volume, so its snapshots get it too.
+ */
+export function markDisksOfFormer(tx: Tx, taken: Omit<VolumeKey, 'type'>): void {
+  const snapshots = tx.all<{ id: number; instanceId: number; project: string; nodeId: number; devices: string }>(
+    `SELECT o.id, i.id AS instanceId, pr.name AS project, i.node_id AS nodeId,
+       ${devicesJson('instances_snapshots', 'instance_snapshot_id', 'instance_snapshot_device_id', 'o.id')} AS devices
+     FROM ${TABLES.instances_snapshots.from} JOIN projects pr ON pr.id = i.project_id
+     WHERE o.id IN (${ownersOfSource('instances_snapshots')}) ORDER BY o.id`,
+    ...sourceRange(taken.name),
+  );
+  if (snapshots.length === 0) return;
+  const volumes = new DiskVolumes(tx);
+  const isShared = sharedDriverOf(tx, taken.pool) !== undefined;
+  const waiting = instancesNaming(tx, taken).filter(({ expandedDevices }) =>
+    volumeDisks(expandedDevices).some(([, disk]) => namesVolume(disk, taken) && !isFalse(disk['attached'])),
+  );
+  for (const snapshot of snapshots) {
+    const isInReach = isShared || snapshot.nodeId === taken.nodeId;
+    if (!isInReach || waiting.some(({ id }) => id === snapshot.instanceId)) continue;
+    const devices = parseDevices(snapshot.devices);
+    const changed = volumeDisks(devices)
+      .filter(([, disk]) => namesVolume(disk, taken) && volumes.nameIn(snapshot, disk).project === taken.project)
+      .map(([name, disk]) => [name, marked(tx, disk, name, snapshot.id)] as const);
+    if (changed.length > 0) setSnapshotDevices(tx, snapshot.id, { ...devices, ...Object.fromEntries(changed) });
   }
 }
 
