@@ -1,6 +1,10 @@
+import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
+import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
 import { TestDaemon } from '../fixtures/daemon.js';
@@ -57,8 +61,10 @@ const location = (): string => member(2).incus(['list', 'c1', '--format', 'csv',
 
 test('requests that wait for an instance during its move continue on the new member, after its start there', async () => {
   member(0).ok(['init', '--empty', 'busy', '--target', 'm1']);
+  member(0).ok(['snapshot', 'create', 'busy', 'early']);
   member(0).ok(['start', 'busy']);
-  const api = new Api(join(member(0).dir, 'unix.socket'));
+  const socketPath = join(member(0).dir, 'unix.socket');
+  const api = new Api(socketPath);
   const errorOf = async ({ operation, error }: Answer): Promise<string> =>
     operation === '' ? error : (await api.call('GET', `/1.0/operations/${operation}/wait`)).error;
   const url = '/1.0/instances/busy';
@@ -66,24 +72,32 @@ test('requests that wait for an instance during its move continue on the new mem
     api.call('POST', `/1.0/instances?target=${target}`, { body: { name: `on-${target}`, source: { type: 'copy', source: 'busy' } } });
   const outcomes: Promise<string>[] = [];
   const send = async (request: Promise<Answer>): Promise<void> => void outcomes.push(errorOf(await request));
+  const download = httpRequest({ socketPath, method: 'POST', path: `${url}/backups`, headers: { accept: 'application/octet-stream' } });
+  const exported = once(download, 'response').then(([reply]) => buffer(reply as IncomingMessage));
   // The move holds the lock until its target resumes.
   process.kill(member(1).pid, 'SIGSTOP');
   try {
     await send(api.call('POST', `${url}?target=m2`, { body: { migration: true, live: false } }));
     await until(async () => (await api.get<Instance>(url)).status === 'Stopped', 5000, 'the stop for the move');
     outcomes.push(api.call('PATCH', url, { body: { config: { 'user.note': 'late' } } }).then(errorOf));
+    outcomes.push(api.call('POST', `${url}/metadata/templates?path=late.tpl`, { body: { late: true } }).then(errorOf));
+    download.end('{}');
     await send(api.call('POST', `${url}/snapshots`, { body: { name: 'late' } }));
     for (const target of ['m1', 'm3']) await send(copyOn(target));
+    await send(api.call('POST', '/1.0/images', { body: { source: { type: 'snapshot', name: 'busy/early' } } }));
   } finally {
     process.kill(member(1).pid, 'SIGCONT');
   }
   const errors = await Promise.all(outcomes);
+  expect(errors).toEqual(['', '', '', '', '', '', '']);
+  expect(gunzipSync(await exported).includes('backup/index.yaml')).toBe(true);
+  expect(await api.get('/1.0/images')).toHaveLength(1);
   api.close();
-  expect(errors).toEqual(['', '', '', '', '']);
+  expect(member(2).ok(['config', 'template', 'show', 'busy', 'late.tpl']).trim()).toBe('{"late":true}');
   const listed = member(2).ok(['list', '--format', 'csv', '--columns', 'nsL']);
   expect(listed.trim().split('\n')).toEqual(['busy,RUNNING,m2', 'on-m1,STOPPED,m1', 'on-m3,STOPPED,m3']);
   expect(member(2).ok(['config', 'get', 'busy', 'user.note']).trim()).toBe('late');
-  expect(member(2).ok(['snapshot', 'list', 'busy', '--format', 'csv'])).toMatch(/^late,/);
+  expect(member(2).ok(['snapshot', 'list', 'busy', '--format', 'csv'])).toMatch(/^late,/m);
   member(2).ok(['delete', '--force', 'busy', 'on-m1', 'on-m3']);
 }, 120_000);
 

@@ -60,6 +60,8 @@ export interface Caller {
    * @returns The finished operation of that member. @throws The given error if it has a different cause
    */
   readonly repeat?: (error: unknown, signal: AbortSignal) => Promise<Operation>;
+  /** As `repeat`, for a request whose reply is a file. Yields the file that the new member sends. */
+  readonly repeatDownload?: (error: unknown, signal: AbortSignal) => AsyncIterable<Buffer>;
 }
 
 /** For what the daemon does by itself in a project. The project's limits and restrictions still hold. */

@@ -1,3 +1,5 @@
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { expect, test } from '@jest/globals';
 import type { FastifyRequest } from 'fastify';
 import { notFound } from '@incus/base/fault.js';
@@ -19,4 +21,32 @@ test('a repeated refresh that its member passes on is followed on the member tha
   const request = { method: 'POST', url: '/1.0/instances', headers: {}, body: { source: { type: 'copy' } } } as FastifyRequest;
   new RepeatedRequests({} as Store, { id: 3, isClustered: true } as ThisMember, peers as unknown as Peers).prepare(request);
   expect(await request.caller.repeat?.(instanceMoved(), new AbortController().signal)).toBe(operation);
+});
+
+/** A request on member 3 about an instance that member 2 has now. */
+function prepared(parts: object, peers: object): FastifyRequest['caller'] {
+  const request = { method: 'POST', headers: {}, ...parts } as FastifyRequest;
+  const store = { read: async () => ({ id: 2, name: 'two' }) } as unknown as Store;
+  new RepeatedRequests(store, { id: 3, isClustered: true } as ThisMember, peers as Peers).prepare(request);
+  return request.caller;
+}
+
+const { signal } = new AbortController();
+
+test('an image is published by the new member of its instance, and other failures are final', async () => {
+  const ask = async (node: { readonly id: number }): Promise<object> => ({ id: operationId(node.id), location: node.id });
+  const peers = { ask, ended: ask, find: (id: number) => ({ id }) };
+  const caller = prepared({ url: '/1.0/images?project=p', body: { source: { type: 'snapshot', name: 'c/s' } } }, peers);
+  expect(await caller.repeat?.(instanceMoved(), signal)).toMatchObject({ location: 2 });
+  await expect(caller.repeat?.(notFound('gone'), signal)).rejects.toThrow('gone');
+});
+
+test('a download continues with the file of the new member, and fails if that is cut off', async () => {
+  const download = (error: Error, file: Readable): Promise<string> => {
+    const request = { url: '/1.0/instances/c/backups', headers: { accept: 'application/octet-stream' } };
+    return text(Readable.from(prepared(request, { stream: async () => file }).repeatDownload?.(error, signal) ?? []));
+  };
+  expect(await download(instanceMoved(), Readable.from(['a', 'b']))).toBe('ab');
+  await expect(download(instanceMoved(), Readable.from(['a']).destroy())).rejects.toThrow('member "two" broke off');
+  await expect(download(notFound('gone'), Readable.from(['a']))).rejects.toThrow('gone');
 });

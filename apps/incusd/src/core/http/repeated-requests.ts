@@ -1,8 +1,9 @@
 import { once } from 'node:events';
-import { Readable } from 'node:stream';
+import { addAbortSignal, Readable } from 'node:stream';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { faultFrom } from '@incus/base/fault.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
+import { splitSnapshotName } from '@incus/api/values/names.js';
 import { type NodeRecord, ownerOfInstance } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { moveOf, reportsMove } from '../member/instance-moved.js';
@@ -18,10 +19,19 @@ const REPEATS_MAX = 5;
 /** The new member may have to wait for the instance's lock before it answers. */
 const ANSWER_MS = 600_000;
 const ABOUT_INSTANCE = /^\/1\.0\/instances(?:\/([^/?]+))?(?:[/?]|$)/;
+const NEW_IMAGE = /^\/1\.0\/images(?:\?|$)/;
+/** They describe the bytes of a UEFI variable. */
+const BODY_HEADERS = ['x-incus-attributes', 'x-incus-timestamp'];
 
 interface Repetition {
   readonly node: NodeRecord;
   readonly call: MemberRequest;
+}
+
+/** For a route that reads its own stream: lets the request be repeated with these bytes, or this JSON value. */
+export function keepBody<Body>(request: FastifyRequest, body: Body): Body {
+  request.body = body;
+  return body;
 }
 
 /** Sends a request again when its instance has moved to a different member while the request waited for the lock. */
@@ -34,10 +44,12 @@ export class RepeatedRequests {
 
   /** Lets the operation of a request continue on the new member. */
   prepare(request: FastifyRequest): void {
-    if (request.method === 'GET' || !this.thisMember.isClustered || !ABOUT_INSTANCE.test(request.url)) return;
-    // A download has one reply, which the operation of a different member cannot continue.
-    if (request.headers.accept === 'application/octet-stream') return;
-    request.caller = { ...request.caller, repeat: (error, signal) => this.repeatOperation(request, error, signal) };
+    if (request.method === 'GET' || !this.thisMember.isClustered) return;
+    if (!ABOUT_INSTANCE.test(request.url) && !NEW_IMAGE.test(request.url)) return;
+    request.caller =
+      request.headers.accept === 'application/octet-stream'
+        ? { ...request.caller, repeatDownload: (error, signal) => this.repeatDownload(request, error, signal) }
+        : { ...request.caller, repeat: (error, signal) => this.repeatOperation(request, error, signal) };
   }
 
   /** For a request that has failed before its reply: passes the new member's reply on. @throws The given error if it is final */
@@ -49,6 +61,17 @@ export class RepeatedRequests {
       .status(answer.statusCode ?? 502)
       .headers(headers)
       .send(answer);
+  }
+
+  private async *repeatDownload(request: FastifyRequest, error: unknown, signal: AbortSignal): AsyncIterable<Buffer> {
+    const { node, call } = await this.repetitionOf(request, error);
+    signal.throwIfAborted();
+    const answer = await this.peers.stream(node, call, request.caller);
+    try {
+      yield* addAbortSignal(signal, answer);
+    } catch (cause) {
+      throw faultFrom(`The download from member "${node.name}" broke off`, cause);
+    }
   }
 
   private async repeatOperation(request: FastifyRequest, error: unknown, signal: AbortSignal): Promise<OperationRecord> {
@@ -71,18 +94,18 @@ export class RepeatedRequests {
 
   /** Waits for the end of the move. @throws The given error if the request cannot be repeated */
   private async repetitionOf({ method, url, body, headers, caller }: FastifyRequest, error: unknown): Promise<Repetition> {
-    const [, name] = ABOUT_INSTANCE.exec(url) ?? [];
+    const name = instanceOf(url, body);
     const repeats = Number(headers[REPEATS_HEADER] ?? 0);
     const move = moveOf(error);
     const isRepeatable = name === undefined ? isCopy(body) && reportsMove(error) : move !== undefined && !(body instanceof Readable);
     if (!isRepeatable || !(repeats < REPEATS_MAX)) throw error;
     await move;
-    const owner =
-      name === undefined ? undefined : await this.store.read((view) => ownerOfInstance(view, caller.project, decodeURIComponent(name)));
+    const owner = name === undefined ? undefined : await this.store.read((view) => ownerOfInstance(view, caller.project, name));
     // This member plans a copy again, and answers for a name that no instance has any more.
     const node = owner ?? this.peers.find(this.thisMember.id);
     if (node === undefined) throw error;
     const passed = {
+      ...Object.fromEntries(BODY_HEADERS.filter((key) => key in headers).map((key) => [key, String(headers[key])])),
       'if-match': headers['if-match'] ?? '',
       [IF_IDS_HEADER]: String(headers[IF_IDS_HEADER] ?? ''),
       accept: headers.accept ?? '*/*',
@@ -92,4 +115,15 @@ export class RepeatedRequests {
   }
 }
 
-const isCopy = (body: unknown): boolean => (body as { readonly source?: { readonly type?: unknown } } | undefined)?.source?.type === 'copy';
+const sourceOf = (body: unknown): Readonly<Record<string, unknown>> =>
+  (body as { readonly source?: Record<string, unknown> } | undefined)?.source ?? {};
+
+const isCopy = (body: unknown): boolean => sourceOf(body)['type'] === 'copy';
+
+/** The instance in the path, or the one that is published. */
+function instanceOf(url: string, body: unknown): string | undefined {
+  const [, inPath] = ABOUT_INSTANCE.exec(url) ?? [];
+  if (inPath !== undefined) return decodeURIComponent(inPath);
+  const { name } = sourceOf(body);
+  return NEW_IMAGE.test(url) && typeof name === 'string' ? splitSnapshotName(name).parent : undefined;
+}

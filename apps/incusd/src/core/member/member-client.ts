@@ -34,6 +34,7 @@ export interface MemberRequest {
   readonly method: string;
   /** With its query. */
   readonly path: string;
+  /** A Buffer is sent as it is, anything else as JSON. */
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
   readonly timeoutMs?: number;
@@ -209,15 +210,16 @@ export class MemberClient {
   }
 
   private ask({ method, path, body, headers = {}, isRepeatable = isReading(method) }: MemberRequest): Asked {
-    const text = body === undefined ? undefined : JSON.stringify(body);
-    const sent = this.request(method, path, { ...headers, ...(text === undefined ? {} : { 'content-type': 'application/json' }) });
+    const content = body === undefined || Buffer.isBuffer(body) ? body : JSON.stringify(body);
+    const type = Buffer.isBuffer(body) ? 'application/octet-stream' : 'application/json';
+    const sent = this.request(method, path, { ...headers, ...(content === undefined ? {} : { 'content-type': type }) });
     const mayHaveArrived = arrivalOf(sent);
     const failure = (cause: unknown): Fault => unanswered(this.whom, isRepeatable, mayHaveArrived(), cause);
     const answered = new Promise<IncomingMessage>((resolve, reject) => {
       sent.on('error', (cause) => reject(failure(cause)));
       sent.once('response', resolve);
     });
-    sent.end(text);
+    sent.end(content);
     return { sent, answered, failure };
   }
 }

@@ -6,6 +6,7 @@ import { ImageMetadataPatchSchema, ImageMetadataSchema } from '@incus/api/images
 import type { Caller } from '../../core/access/caller.js';
 import { readAll } from '../../core/http/body.js';
 import { checkIfMatch, raw, type Reply, sync } from '../../core/http/reply.js';
+import { keepBody } from '../../core/http/repeated-requests.js';
 import { CallerOf, HttpRequest, Json, PathName, QueryOf } from '../../core/http/request.js';
 import { etagOfMetadata, InstanceMetadataService, type ShownMetadata, TEMPLATE_BYTES_MAX } from './instance-metadata.service.js';
 
@@ -61,7 +62,7 @@ export class InstanceMetadataController {
     @PathName('instance') instance: string,
     @QueryOf query: URLSearchParams,
   ): Promise<Reply> {
-    const content = await readAll((request.body ?? []) as AsyncIterable<Buffer>, TEMPLATE_BYTES_MAX);
+    const content = keepBody(request, await readAll((request.body ?? []) as AsyncIterable<Buffer>, TEMPLATE_BYTES_MAX));
     await this.metadata.putTemplate(caller, instance, query.get('path') ?? '', content);
     return sync();
   }

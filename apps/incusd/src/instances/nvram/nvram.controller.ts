@@ -11,6 +11,7 @@ import type { UefiVariable } from '@incus/drivers/instance/spec/uefi-variable.js
 import { type Caller, link } from '../../core/access/caller.js';
 import { readAll, readJson } from '../../core/http/body.js';
 import { checkIfMatch, created, raw, type Reply, sync } from '../../core/http/reply.js';
+import { keepBody } from '../../core/http/repeated-requests.js';
 import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, PathNames } from '../../core/http/request.js';
 import { wellFormed } from '@incus/drivers/instance/uefi/binary.js';
 import { NvramService } from './nvram.service.js';
@@ -97,7 +98,7 @@ export class NvramController {
   async put(@CallerOf caller: Caller, @PathNames path: VariablePath, @HttpRequest request: FastifyRequest): Promise<Reply> {
     const variable =
       request.headers['content-type'] === BYTES
-        ? variableFromBytes(nameIn(path), await readAll((request.body ?? []) as AsyncIterable<Buffer>), request.headers)
+        ? variableFromBytes(nameIn(path), keepBody(request, await readAll((request.body ?? []) as AsyncIterable<Buffer>)), request.headers)
         : variableFromJson(nameIn(path), decode(InstanceNVRAMVariablePutSchema, await readJson(request)));
     const isNew = await this.nvram.change(caller, path.instance, (variables) => {
       const before = variables.get(variableKey(variable));

@@ -5,6 +5,7 @@ import { decode } from '@incus/api/values/decode.js';
 import { ImagesPostSchema } from '@incus/api/images/image.schema.js';
 import { type Caller, requireTrusted } from '../../core/access/caller.js';
 import { accepted, acceptedElsewhere, type Reply } from '../../core/http/reply.js';
+import { keepBody } from '../../core/http/repeated-requests.js';
 import { CallerOf, HttpRequest } from '../../core/http/request.js';
 import { ImageUploadService } from '../images/image-upload.service.js';
 import { uploadBodyOf } from '../images/upload-body.js';
@@ -29,7 +30,7 @@ export class ImagePostsController {
     const body = await uploadBodyOf(request, headers.contentType);
     if (body.kind === 'upload') return accepted(await this.uploads.receive(caller, headers, body.stream, pushed));
     requireTrusted(caller);
-    const post = decode(ImagesPostSchema, body.value);
+    const post = decode(ImagesPostSchema, keepBody(request, body.value));
     const elsewhere = await this.forwarder.forward(caller, post);
     return elsewhere === undefined ? accepted(this.posts.create(caller, post)) : acceptedElsewhere(elsewhere);
   }

@@ -47,7 +47,7 @@ export class StreamedExports {
     if (download !== undefined) {
       if (target) throw invalid('application/octet-stream is not a valid content type when a target is defined');
       if (isNamed) throw invalid('No backup name can be set when requesting a direct backup with Accept: application/octet-stream');
-      return this.start(order, (operation, signal) => this.send(order, download, {}, operation, signal));
+      return this.start(order, (operation, signal) => this.send(order, download, {}, operation, signal), download);
     }
     if (!target) return undefined;
     if (isNamed) throw invalid('No backup name can be set when setting a backup target');
@@ -61,6 +61,7 @@ export class StreamedExports {
   private start<O extends ExportOwner>(
     order: StreamOrder<O>,
     work: (operation: Operation, signal: AbortSignal) => Promise<void>,
+    download?: DirectDownload,
   ): Operation {
     const { caller, kind, wanted, shown } = order;
     requireCompression(wanted.compression);
@@ -72,6 +73,12 @@ export class StreamedExports {
         .catch((error: unknown) => {
           const isCancel = signal.aborted && !(error instanceof Fault);
           throw faultFrom(kind.texts.failure, isCancel ? new Fault('unavailable', 'The backup was cancelled', EVERYDAY) : error);
+        })
+        .catch(async (error: unknown) => {
+          if (download === undefined || caller.repeatDownload === undefined) throw error;
+          // An export that finds its instance moved has sent no data, but perhaps the headers.
+          for await (const chunk of caller.repeatDownload(error, signal)) await download.write(chunk, signal);
+          await download.finish();
         });
     return this.operations.begin(caller, { ...shown, description: kind.texts.create, cancellable: true, run });
   }
