@@ -24,7 +24,7 @@ type BringsNoFiles =
   | `${Contract}.${'list' | 'rename' | 'delete' | 'finish' | 'undo' | 'has' | 'validate' | 'send' | 'update'}${string}`
   | `${Contract}.${'path' | 'activate' | 'deactivate'}`
   | `volumes.${'surrender' | 'flush' | 'empty' | 'exists' | 'setSize' | 'delegate' | 'openFiles' | 'usageBytes' | 'prepare' | 'checkForeignObjects'}`
-  | `snapshots.${'directory' | 'areAtomic' | 'rewrite' | 'draft' | 'capture' | 'canCapture' | 'mark'}`
+  | `snapshots.${'directory' | 'areAtomic' | 'rewrite' | 'capture' | 'canCapture' | 'mark'}`
   | `transfers.${'types' | 'canStreamSnapshots'}`;
 
 /** Only cluster members send these, and only volumes that have passed the check on arrival there. */
@@ -69,6 +69,12 @@ const WAYS: Record<Exclude<Method, BringsNoFiles | ForVmsOnly | BetweenMembers>,
   },
   'volumes.copy': async ({ bed, pool, source, target }) => {
     await bed.driver.volumes.copy(pool, target, { pool, from: refOf(source, 's') }, never);
+    return [bed.pathOf(target)];
+  },
+  'snapshots.draft': async ({ bed, pool, source, target }) => {
+    const draft = await bed.driver.snapshots.draft?.(pool, { pool, from: source }, never);
+    if (draft === undefined) return [];
+    await bed.driver.volumes.copy(pool, target, { pool, from: source }, never).finally(() => draft.release());
     return [bed.pathOf(target)];
   },
   'volumes.replace': async ({ bed, pool, source, target }) => {
