@@ -16,6 +16,7 @@ import {
 } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Tx, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { withFormerCarriers } from '@incus/db/repositories/replication/former-carriers.js';
 import { groupOf, idsOf, inGroups } from '../../projects/sets/workload-groups.js';
 
 /**
@@ -26,35 +27,33 @@ import { groupOf, idsOf, inGroups } from '../../projects/sets/workload-groups.js
 export async function inheritCopies(tx: Tx, node: NodeRecord, change: Pick<Switch, 'at' | 'key'>): Promise<string[]> {
   const notices: string[] = [];
   const groups = inGroups(plansOn(tx, node), ({ instance }) => idsOf(groupOf(tx, instance)));
-  for (const group of groups) notices.push(...(await inheritGroup(tx, group, change)));
-  return notices;
-}
-
-async function inheritGroup(tx: Tx, group: readonly ReplicationPlan[], change: Pick<Switch, 'at' | 'key'>): Promise<string[]> {
-  const notices: string[] = [];
-  const holders = group.map((plan) => completeCopies(plan).map(({ nodeId }) => nodeId)).filter((ids) => ids.length > 0);
-  const common = holders[0]?.find((id) => holders.every((ids) => ids.includes(id)));
   const inherited = new Map<ReplicationPlan, Inheritance>();
-  for (const plan of group) {
-    const { instance } = plan;
-    const inheritance = findInheritance(tx, plan, common);
-    if (inheritance === undefined) {
-      notices.push(`${subjectOf(plan)} had no usable copy, and was deleted`);
-      continue;
+  for (const group of groups)
+    for (const plan of group) {
+      const { instance } = plan;
+      const inheritance = findInheritance(tx, plan, commonHolderOf(group));
+      if (inheritance === undefined) {
+        notices.push(`${subjectOf(plan)} had no usable copy, and was deleted`);
+        continue;
+      }
+      const { from, to, takenAt } = await inheritCopy(tx, { ...change, plan }, inheritance);
+      patchInstanceConfig(tx, instance.id, { 'volatile.last_state.power': 'STOPPED' });
+      notices.push(
+        `${subjectOf(plan)} is now on ${quote(to)}, as it was at ${takenAt}. Start it when you are sure that ${quote(from)} is off`,
+      );
+      inherited.set(plan, inheritance);
     }
-    const { from, to, takenAt } = await inheritCopy(tx, { ...change, plan }, inheritance);
-    patchInstanceConfig(tx, instance.id, { 'volatile.last_state.power': 'STOPPED' });
-    notices.push(
-      `${subjectOf(plan)} is now on ${quote(to)}, as it was at ${takenAt}. Start it when you are sure that ${quote(from)} is off`,
-    );
-    inherited.set(plan, inheritance);
-  }
   for (const [plan, { missing }] of inherited)
     for (const { name, pool } of [...missing, ...dropUnreachedVolumes(tx, plan)])
       notices.push(
         `${subjectOf(plan)} has lost its disk of volume ${quote(name)} in pool ${quote(pool)}, which did not come with its copy`,
       );
   return notices;
+}
+
+function commonHolderOf(group: readonly ReplicationPlan[]): number | undefined {
+  const holders = group.map((plan) => completeCopies(plan).map(({ nodeId }) => nodeId)).filter((ids) => ids.length > 0);
+  return holders[0]?.find((id) => holders.every((ids) => ids.includes(id)));
 }
 
 const subjectOf = ({ instance }: ReplicationPlan): string => `Instance ${quote(instance.name)} in project ${quote(instance.project)}`;
@@ -64,7 +63,9 @@ export function requireInheritable(view: View, node: NodeRecord): void {
   for (const plan of plansOn(view, node)) findInheritance(view, plan);
 }
 
-const plansOn = (view: View, node: NodeRecord): ReplicationPlan[] =>
-  replicatedInstances(view, node.id)
+function plansOn(view: View, node: NodeRecord): readonly ReplicationPlan[] {
+  const plans = replicatedInstances(view, node.id)
     .map((instance) => planReplication(view, instance, isSharedPool))
     .filter(({ volumes }) => volumes.length > 0);
+  return withFormerCarriers(view, plans);
+}

@@ -1,20 +1,20 @@
 /** What is to be copied where, by the configuration of an instance. */
 import { REPLICATION_MEMBERS } from '@incus/api/instances/replication.js';
 import { replicationEntries, replicationIntervalMs } from '@incus/api/instances/replication-config.js';
-import { allowedGroups } from '@incus/api/projects/project-restrictions.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { View } from '../../store/store.js';
 import { unknownEntry } from '../admission/replication-rules.js';
 import { DiskVolumes, holdersOf, volumeDisks, volumeNameOf } from '../admission/disk-volumes.js';
 import { findInstanceById, type InstanceRecord } from '../instances/instances.repository.js';
-import { listServers, type NodeRecord } from '../cluster/nodes.repository.js';
+import type { NodeRecord } from '../cluster/nodes.repository.js';
 import { findFinalMarks } from '../cluster/nodes-shutdowns.repository.js';
-import { effectiveProject, findProject } from '../projects/projects.repository.js';
+import { effectiveProject } from '../projects/projects.repository.js';
 import { type CopiedVolume, hasReplicaTable, type ReplicaRecord, replicasOf } from './replicas.repository.js';
 import { findStoragePool, type StoragePoolRecord } from '../storage/storage-pools.repository.js';
 import { findStorageVolume, type StorageVolumeRecord } from '../storage/storage-volume-rows.js';
 import { listVolumeSnapshots } from '../storage/storage-volume-snapshots.repository.js';
 import { findSharedVolume, type SharedVolume } from './shared-volumes.js';
+import { wantedTargets } from './replication-targets.js';
 
 /** Only the storage drivers know this. */
 export type IsSharedPool = (pool: StoragePoolRecord) => boolean;
@@ -55,12 +55,7 @@ export function planReplication(view: View, instance: InstanceRecord, isShared: 
   const shared = local.flatMap((volume) => findSharedVolume(view, volume) ?? []);
   const volumes = local.filter(({ id }) => !shared.some(({ volume, carrierId }) => volume.id === id && carrierId !== instance.id));
   const replicas = replicasOf(view, instance.id);
-  const allowed = allowedGroups(findProject(view, instance.project)?.config ?? {});
-  const servers = listServers(view).filter(({ groups }) => allowed === undefined || groups.some((group) => allowed.includes(group)));
-  const listed = servers.filter(({ name, groups }) => entries.includes(name) || groups.some((group) => entries.includes(`@${group}`)));
-  const isListed = listed.some(({ id }) => id === instance.nodeId);
-  const origin = isListed ? replicas.find(({ isOrigin }) => isOrigin)?.nodeId : undefined;
-  const wanted = servers.filter((node) => node.id !== instance.nodeId && (listed.includes(node) || node.id === origin));
+  const { wanted, isListed } = wantedTargets(view, instance, replicas);
   return {
     instance,
     volumes,
@@ -122,8 +117,8 @@ export function updateIntervalMs(plan: ReplicationPlan): number {
   return Math.min(replicationIntervalMs(plan.instance.expandedConfig), ...others);
 }
 
-const replicatedSharers = ({ shared }: ReplicationPlan): number[] =>
-  shared.flatMap(({ users }) => users.flatMap(({ id, intervalMs }) => (intervalMs === undefined ? [] : id)));
+const replicatedSharers = (shared: SharedVolume | undefined): number[] =>
+  shared?.users.flatMap(({ id, intervalMs }) => (intervalMs === undefined ? [] : id)) ?? [];
 
 /**
  * Why the instance's volumes could not move with it to a member.
@@ -132,13 +127,12 @@ const replicatedSharers = ({ shared }: ReplicationPlan): number[] =>
 export const volumeObstacle = (view: View, plan: ReplicationPlan, nodeId?: number, group: readonly number[] = []): string | undefined =>
   obstacleOf(view, plan, nodeId, group, 'move');
 
-/** The same for a failover, which takes a volume from a stopped instance. That one cannot start while its member is cut off. */
-export const failoverObstacle = (
-  view: View,
-  plan: ReplicationPlan,
-  nodeId?: number,
-  group: readonly number[] = replicatedSharers(plan),
-): string | undefined => obstacleOf(view, plan, nodeId, group, 'failover');
+/**
+ * The same for a failover, which takes a volume from a stopped instance. That one cannot start while its member is cut off.
+ * @param group Default: for each volume with a carrier, its replicated users.
+ */
+export const failoverObstacle = (view: View, plan: ReplicationPlan, nodeId?: number, group?: readonly number[]): string | undefined =>
+  obstacleOf(view, plan, nodeId, group, 'failover');
 
 type Named = Pick<InstanceRecord, 'project' | 'name'>;
 
@@ -157,16 +151,17 @@ function obstacleOf(
   view: View,
   plan: ReplicationPlan,
   nodeId: number | undefined,
-  group: readonly number[],
+  group: readonly number[] | undefined,
   action: 'move' | 'failover',
 ): string | undefined {
   const { instance } = plan;
   for (const volume of [...plan.volumes.slice(1), ...borrowedVolumes(plan).map((one) => one.volume)]) {
-    const carrierId = plan.shared.find((one) => one.volume.id === volume.id)?.carrierId;
+    const shared = plan.shared.find((one) => one.volume.id === volume.id);
+    const carrierId = shared?.carrierId;
     const other = holdersOf(view, volume).find(({ id = 0, config }) => {
       if (id === instance.id) return false;
       // Without a carrier, two copies would each bring the volume.
-      if (group.includes(id)) return carrierId === undefined;
+      if ((group ?? replicatedSharers(shared)).includes(id)) return carrierId === undefined;
       return action === 'move' || id === carrierId || config['volatile.last_state.power'] === 'RUNNING';
     });
     const remedy = action === 'failover' && carrierId !== undefined ? 'Replicate both to one member, or detach it' : 'Detach it';

@@ -1,7 +1,7 @@
 /** A local volume of several instances is in the copy of one of them, its carrier. See `docs/decisions/0101-workloads-move-whole.md`. */
 import { isRootDisk } from '@incus/api/devices/devices.js';
-import { replicationEntries, replicationIntervalMs } from '@incus/api/instances/replication-config.js';
-import { DiskVolumes, holdersOf } from '../admission/disk-volumes.js';
+import { replicationIntervalMs } from '@incus/api/instances/replication-config.js';
+import { DiskVolumes, holdersOf, volumeDisks } from '../admission/disk-volumes.js';
 import type { InstanceRecord } from '../instances/instances.repository.js';
 import type { JudgedInstance } from '../admission/judged.js';
 import type { StorageVolumeRecord } from '../storage/storage-volume-rows.js';
@@ -9,6 +9,7 @@ import type { View } from '../../store/store.types.js';
 import { hasTable } from '../core/has-table.js';
 import { sharedDriverOf } from '../storage/remote-volumes.js';
 import { type ReplicaRecord, replicasOf, transitionalReplicasOn } from './replicas.repository.js';
+import { wantedTargets } from './replication-targets.js';
 
 export interface VolumeUser {
   readonly id: number;
@@ -33,26 +34,39 @@ export const canHaveCarrier = (view: View, { type, contentType, pool }: StorageV
 export const hasLocalRoot = (view: View, { expandedDevices }: Pick<JudgedInstance, 'expandedDevices'>): boolean =>
   sharedDriverOf(view, Object.values(expandedDevices).find(isRootDisk)?.['pool'] ?? '') === undefined;
 
-/** The carrier is the replicated user that has copied the volume last, so a new user costs no copy. */
+/** Of the users that can copy the volume to where those that run have their copies, the carrier is the one that did so last. */
 export function findSharedVolume(view: View, volume: StorageVolumeRecord): SharedVolume | undefined {
   const holders = canHaveCarrier(view, volume) && hasCarriers(view) ? holdersOf(view, volume) : [];
   if (holders.length < 2) return undefined;
-  const users = holders.map((holder) => userOf(view, holder));
-  const replicated = users.filter(({ intervalMs }) => intervalMs !== undefined);
-  const [carrier] = (replicated.length > 0 ? replicated : users)
-    .map(({ id }) => ({ id, copiedMs: lastCopiedMs(view, id, volume.id) }))
-    .sort((a, b) => b.copiedMs - a.copiedMs || a.id - b.id);
+  const users = holders.map((holder) => userOf(view, holder, volume));
+  const replicated = users.filter(({ targets }) => targets.length > 0);
+  const isCommon = (nodeId: number): boolean => replicated.every(({ instance, targets }) => !runs(instance) || targets.includes(nodeId));
+  const fit = replicated.filter(({ instance, targets }) => targets.some(isCommon) && (runs(instance) || !hasBusyDisk(view, instance)));
+  const eligible = [fit, replicated].find((some) => some.length > 0) ?? users;
+  const [carrier] = eligible.toSorted((a, b) => b.copiedMs - a.copiedMs || a.id - b.id);
   return carrier && { volume, carrierId: carrier.id, users };
 }
 
-function userOf(view: View, instance: JudgedInstance): VolumeUser {
+const runs = ({ config }: JudgedInstance): boolean => config['volatile.last_state.power'] === 'RUNNING';
+
+function userOf(view: View, instance: JudgedInstance, volume: StorageVolumeRecord) {
   const { id = 0, expandedConfig } = instance;
-  const isReplicated = replicationEntries(expandedConfig).length > 0 && hasLocalRoot(view, instance);
-  return { id, intervalMs: isReplicated ? replicationIntervalMs(expandedConfig) : undefined };
+  const replicas = replicasOf(view, id);
+  const targets = hasLocalRoot(view, instance) ? wantedTargets(view, instance, replicas).wanted.map((node) => node.id) : [];
+  const intervalMs = targets.length > 0 ? replicationIntervalMs(expandedConfig) : undefined;
+  return { id, instance, targets, intervalMs, copiedMs: lastCopiedMs(replicas, volume.id) };
 }
 
-function lastCopiedMs(view: View, instanceId: number, volumeId: number): number {
-  const rows = replicasOf(view, instanceId).filter(({ volumes }) => volumes.some(({ id }) => id === volumeId));
+/** The copy of a stopped instance is not updated while a different one runs with its local block volume or ISO image. */
+function hasBusyDisk(view: View, stopped: JudgedInstance): boolean {
+  const volumes = new DiskVolumes(view);
+  return volumeDisks(stopped.expandedDevices)
+    .flatMap(([, disk]) => volumes.of(stopped, disk) ?? [])
+    .some((one) => one.contentType !== 'filesystem' && sharedDriverOf(view, one.pool) === undefined && holdersOf(view, one).some(runs));
+}
+
+function lastCopiedMs(replicas: readonly ReplicaRecord[], volumeId: number): number {
+  const rows = replicas.filter(({ volumes }) => volumes.some(({ id }) => id === volumeId));
   return Math.max(0, ...rows.map(({ takenAt, since }) => Date.parse(takenAt ?? since)));
 }
 

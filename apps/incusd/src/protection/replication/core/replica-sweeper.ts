@@ -73,7 +73,8 @@ export class ReplicaSweeper {
     if (row.nodeId === instance.nodeId) return replicas.some(({ mark }) => mark === label);
     if (label === row.mark) return true;
     const volume = volumes.find((one) => one.id === volumeId && one.pool === pool);
-    if (volume === undefined) return false;
+    // A forced removal may take a volume from the copy of its former carrier.
+    if (volume === undefined) return row.volumes.some(({ snapshots }) => snapshots.some(({ id }) => snapshotLabel(id) === label));
     if (label === DIVERGED) return row.takenAt === undefined;
     return label === this.spares.of(row.key).get(volumeId)?.label || volume.snapshots.some(({ id }) => snapshotLabel(id) === label);
   }

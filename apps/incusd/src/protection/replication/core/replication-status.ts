@@ -1,14 +1,16 @@
 import { type CopyStatus, type InstanceCopy, type InstanceReplication, REPLICATION_MEMBERS } from '@incus/api/instances/replication.js';
 import { replicationEntries, replicationIntervalMs } from '@incus/api/instances/replication-config.js';
 import { findFailover } from '@incus/db/repositories/replication/failovers.repository.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findLeaseMs } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import {
+  borrowedVolumes,
   completeCopies,
   planReplication,
   replicatedInstances,
   type ReplicationPlan,
+  shownTo,
 } from '@incus/db/repositories/replication/replication-plans.js';
 import type { View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
@@ -31,6 +33,9 @@ export function describeReplication(view: View, instance: InstanceRecord, nowMs:
   const plan = planReplication(view, instance, isSharedPool);
   const diverged = plan.replicas.filter(({ state }) => state === 'diverged').map(({ nodeId }) => nodeId);
   const members = new Set([...plan.targets.map(({ id }) => id), ...diverged]);
+  const carriers = borrowedVolumes(plan)
+    .flatMap(({ carrierId }) => findInstanceById(view, carrierId) ?? [])
+    .map((carrier) => planReplication(view, carrier, isSharedPool));
   const failover = findFailover(view, instance.id);
   return {
     name: instance.name,
@@ -40,7 +45,7 @@ export function describeReplication(view: View, instance: InstanceRecord, nowMs:
     interval_seconds: replicationIntervalMs(instance.expandedConfig) / 1000,
     automatic_failover: plan.targets.length > 0 && findLeaseMs(view, instance.nodeId) !== undefined && !staysWithMember(instance),
     error: problemOf(plan),
-    copies: [...members].map((id) => describeCopy(view, plan, id, nowMs)).sort((a, b) => (a.member < b.member ? -1 : 1)),
+    copies: [...members].map((id) => describeCopy(view, plan, carriers, id, nowMs)).sort((a, b) => (a.member < b.member ? -1 : 1)),
     last_failover:
       failover === undefined
         ? null
@@ -59,9 +64,24 @@ function problemOf({ instance, volumes, targets, replicas, unknown }: Replicatio
   return isAlone ? `${REPLICATION_MEMBERS} names no other server that the project may use` : '';
 }
 
-function describeCopy(view: View, plan: ReplicationPlan, nodeId: number, nowMs: number): InstanceCopy {
+function carrierError(reader: InstanceRecord, { instance, targets, replicas }: ReplicationPlan, nodeId: number): string {
+  const subject = `A volume is copied with ${shownTo(reader, instance)}`;
+  if (!targets.some(({ id }) => id === nodeId)) return `${subject}, which has no copy there. Give both the same ${REPLICATION_MEMBERS}`;
+  const error = replicas.find((one) => one.nodeId === nodeId)?.error;
+  return error ? `${subject}, whose update has failed${instance.project === reader.project ? `: ${error}` : ''}` : '';
+}
+
+/** A copy is only as good as the worst of those that carry its volumes. */
+function describeCopy(
+  view: View,
+  plan: ReplicationPlan,
+  carriers: readonly ReplicationPlan[],
+  nodeId: number,
+  nowMs: number,
+): InstanceCopy {
   const row = plan.replicas.find((one) => one.nodeId === nodeId);
-  const takenAt = completeCopies(plan).find((one) => one.nodeId === nodeId)?.takenAt;
+  const times = [plan, ...carriers].flatMap((part) => completeCopies(part).find((one) => one.nodeId === nodeId)?.takenAt ?? []);
+  const takenAt = times.length > carriers.length ? times.toSorted((a, b) => Date.parse(a) - Date.parse(b))[0] : undefined;
   const ageMs = takenAt === undefined ? undefined : Math.max(0, nowMs - Date.parse(takenAt));
   const isOverdue =
     isFromFuture(Date.parse(takenAt ?? ''), nowMs) || (ageMs ?? 0) > overdueAfterMs(replicationIntervalMs(plan.instance.expandedConfig));
@@ -73,6 +93,6 @@ function describeCopy(view: View, plan: ReplicationPlan, nodeId: number, nowMs: 
     age_seconds: ageMs === undefined ? null : Math.round(ageMs / 1000),
     sent_bytes: row?.sentBytes ?? 0,
     duration_seconds: (row?.durationMs ?? 0) / 1000,
-    error: row?.error ?? '',
+    error: [row?.error, ...carriers.map((carrier) => carrierError(plan.instance, carrier, nodeId))].find(Boolean) ?? '',
   };
 }
