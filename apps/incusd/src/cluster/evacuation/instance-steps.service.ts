@@ -5,7 +5,6 @@ import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/in
 import { findNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { EvacuationStep, MovedGroup } from '@incus/scheduler/evacuation.js';
-import { pendingPromotions } from '@incus/db/repositories/replication/shared-volumes.js';
 import type { Caller } from '../../core/access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { InstanceMover } from '../../instances/core/instance-move.port.js';
@@ -43,9 +42,7 @@ export class InstanceSteps {
       case 'move':
         return this.move(caller, instance, step, signal);
       case 'start':
-        // A promotion holds the lock of the instance whose copy has brought the volume.
-        for (const { instanceId = 0 } of this.store.readNow((view) => pendingPromotions(view, instance)))
-          if (instanceId !== id) await this.runtime.untilFree(instanceId);
+        await this.runtime.untilPromoted(instance);
         if (!this.runtime.isRunning(id)) await this.power.startAgain(caller, instance, signal);
         return;
       default:

@@ -4,8 +4,9 @@ import { Locks } from '@incus/base/locks.js';
 import { StatusCode, STATUS_NAMES } from '@incus/api/values/envelope.js';
 import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
-import { type InstanceRecord, findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { pendingPromotions } from '@incus/db/repositories/replication/shared-volumes.js';
 import { OrderedLocks } from '../../core/changes/ordered-locks.js';
 import { clock } from '../../core/clock.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../drivers/instance-drivers.port.js';
@@ -239,6 +240,12 @@ export class InstanceRuntime {
   /** Resolves when all work queued so far for the instance has succeeded or failed. */
   untilFree(id: number): Promise<void> {
     return this.locks.untilFree(id);
+  }
+
+  /** Waits for the copies of other instances that bring one of its volumes. A promotion holds the lock of the copy's instance. */
+  async untilPromoted(instance: InstanceRecord): Promise<void> {
+    for (const { instanceId = 0 } of this.store.readNow((view) => pendingPromotions(view, instance)))
+      if (instanceId !== instance.id) await this.untilFree(instanceId);
   }
 
   /** As {@link untilFree}, for the VMs among these instances. @throws Fault `unavailable` if a busy one has a stalled disk */

@@ -85,7 +85,10 @@ export class InstanceAutostart {
 
   private async startWithHost(instance: InstanceRecord, stopping: AbortSignal): Promise<void> {
     try {
-      await unlessStalled(disksOf(instance), () => this.power.startAgain(undefined, instance, stopping));
+      await unlessStalled(disksOf(instance), async () => {
+        await this.runtime.untilPromoted(instance);
+        await this.power.startAgain(undefined, instance, stopping);
+      });
       this.warnings.resolve({ kind: 'autostartFailure', entity: { type: 'instance', id: instance.id } });
     } catch (error) {
       this.failed.add(instance.id);
