@@ -16,6 +16,7 @@ import { groupOf, idsOf, inGroups } from '../../projects/sets/workload-groups.js
 import { requireMovePlacement } from '../../instances/core/placement-rules.js';
 import { type Asker, TargetObstacles } from './target-obstacles.js';
 import { sharedInstances } from './shared-roots.js';
+import { TargetRefusals } from './target-refusals.js';
 
 /** The member that healing gives the instance to. Undefined: it stays. */
 export const targetOf = ({ steps }: InstancePlan): string | undefined => steps.find((step) => step.kind === 'move')?.to;
@@ -49,7 +50,18 @@ export class SharedFailovers {
     const { instances, candidates } = await this.instances.of(node);
     // Nothing of them runs any more, whatever was heard last.
     const lost = instances.flatMap((one) => (shared.has(one.id) ? [{ ...one, isRunning: false, canMoveLive: false }] : []));
-    const { plans } = await this.instances.plan({ member: node.name, instances: lost, candidates, mode: 'auto', isResumed: true }, true);
+    const refusals = new TargetRefusals();
+    for (;;) {
+      const input = { member: node.name, instances: lost.map((one) => refusals.avoiding(one)), candidates };
+      const { plans } = await this.instances.plan({ ...input, mode: 'auto', isResumed: true }, true);
+      const known = refusals.count;
+      const groups = await this.confirm(plans, asker, refusals);
+      if (refusals.count === known) return groups;
+    }
+  }
+
+  /** Asks the targets, and adds what they refuse. */
+  private async confirm(plans: readonly InstancePlan[], asker: Asker, refusals: TargetRefusals): Promise<InstancePlan[][]> {
     const arrivals = this.store.readNow((view) =>
       plans.flatMap((plan) => {
         const instance = findInstanceById(view, plan.instance.id);
@@ -58,12 +70,18 @@ export class SharedFailovers {
       }),
     );
     const obstacleOn = await this.obstacles.of(arrivals, asker);
-    const confirmed = ({ plan, targets: [target] }: (typeof arrivals)[number]): InstancePlan => {
-      const obstacle = target && obstacleOn(target.id, plan.instance.id);
-      return obstacle === undefined ? plan : stranded(plan, `Member ${quote(target?.name ?? '')}: ${obstacle}`);
+    const confirmed = ({ plan, targets: [target] }: (typeof arrivals)[number], group: typeof arrivals): InstancePlan => {
+      if (target === undefined) return { ...plan, reason: refusals.reasonOf(plan.instance) ?? plan.reason };
+      const obstacle = obstacleOn(target.id, plan.instance.id);
+      if (obstacle === undefined) return plan;
+      const reason = `Member ${quote(target.name)}: ${obstacle}`;
+      refusals.add(plan.instance, target.name, reason);
+      const others = plan.instance.ranBefore ? group.filter((one) => one.plan !== plan) : [];
+      for (const other of others) refusals.add(other.instance, target.name);
+      return stranded(plan, reason);
     };
     const groups = this.store.readNow((view) => inGroups(arrivals, ({ instance }) => idsOf(groupOf(view, instance))));
-    return groups.map((group) => wholeOrNothing(group.map(confirmed)));
+    return groups.map((group) => wholeOrNothing(group.map((one) => confirmed(one, group))));
   }
 
   /** @returns The IDs of the instances that were taken, and whether these are all. */
