@@ -7,6 +7,7 @@ import { runOperation } from '../../cli/wait.js';
 import { quoted } from '../../output/go-text.js';
 import { Progress } from '../../output/progress.js';
 import { printLine } from '../../output/stdio.js';
+import { printNotices } from '../cluster/notices.js';
 import { EXTENSION } from './list.js';
 
 async function locate(cli: Cli, argument = '') {
@@ -41,7 +42,8 @@ member, waits until its lease has run out, and starts the copy as it is.`,
     const { client, url } = await locate(cli, args[0]);
     const read = async (): Promise<InstanceReplication> => (await client.get<InstanceReplication>(url)).value;
     const [before, body] = [await read(), { member: flags.target } satisfies FailoverPost];
-    await runOperation(client, Progress.timed(cli.quiet, 'Failing over'), { method: 'POST', url: `${url}/failover`, body });
+    const done = await runOperation(client, Progress.timed(cli.quiet, 'Failing over'), { method: 'POST', url: `${url}/failover`, body });
+    printNotices(done.metadata);
     if (cli.quiet) return;
     const { name, location, last_failover: last } = await read();
     const isNew = last !== null && last.at !== before.last_failover?.at;

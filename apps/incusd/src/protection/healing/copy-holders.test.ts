@@ -47,8 +47,9 @@ async function chosen(interval: string, enforcement: string, member?: string, de
     ...{ pools: new Set(['pool']), networks: new Set<string>() },
     stalled: name === degraded ? [{ kind: 'mount', name: '/nas' }] : [],
   }));
+  const plan = store.readNow(planOf);
   return store.readNow(
-    (view) => failovers.choose(view, planOf(view), [planOf(view)], { member, isLost: true, obstacleOn: () => undefined }, candidates).name,
+    (view) => failovers.choose(view, plan, [plan], { member, isLost: true, obstacleOn: () => undefined }, candidates).node.name,
   );
 }
 

@@ -21,7 +21,7 @@ export type FailoverGroup = readonly ReplicationPlan[];
 
 export const instancesOf = (group: FailoverGroup): InstanceRecord[] => group.map(({ instance }) => instance);
 
-/** A stopped instance without a copy keeps the others from a failover only if they need a volume from that copy. */
+/** A stopped instance without a copy counts only if others need a volume from that copy. */
 const takesPart = (plan: ReplicationPlan): boolean =>
   plan.targets.length > 0 && (isMeantToRun(plan.instance) || holdersOf(plan).length > 0 || carriedVolumes(plan).length > 0);
 

@@ -20,7 +20,7 @@ import { StoreOf } from '../../core/store.port.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { acrossCuts } from '../../core/member/cut-links.js';
 import { carriersOf, holdersOf, lossMs, needsConsent } from './copy-holders.js';
-import { Failovers } from './failovers.js';
+import { type Destination, Failovers } from './failovers.js';
 import { sharedInstances } from './shared-roots.js';
 import { ABSENCE_MS, fencedByMs, healingThresholdMs } from './terms.js';
 import { leaseToAwaitMs, markOffAdvice } from './absent-owner.js';
@@ -134,16 +134,17 @@ export class FailoverPlans {
     return { ...found, reason: [found.reason, ...notes].filter(Boolean).join('. ') };
   }
 
-  /** A member that will do for one instance does for its whole group, so it is looked for once. */
+  /** A member that will do for one instance does for those that go with it, so it is looked for once. */
   private chooser(view: View, group: FailoverGroup, candidates: Candidate[], obstacleOn: ObstacleLookup): Choose {
-    const chosen = new Map<boolean, NodeRecord>();
+    const chosen = new Map<boolean, Destination>();
     return (plan, unaskedAtMs) => {
       const isByHand = unaskedAtMs === undefined;
       const choice = { member: undefined, isLost: true, unaskedAtMs, obstacleOn };
       try {
-        const node = chosen.get(isByHand) ?? this.failovers.choose(view, plan, group, choice, candidates);
-        chosen.set(isByHand, node);
-        return node;
+        const known = chosen.get(isByHand);
+        const found = known?.going.includes(plan) === true ? known : this.failovers.choose(view, plan, group, choice, candidates);
+        chosen.set(isByHand, found);
+        return found.going.includes(plan) ? found.node : `It cannot follow the rest of its group to ${quote(found.node.name)}`;
       } catch (error) {
         return publicMessageOf(error);
       }

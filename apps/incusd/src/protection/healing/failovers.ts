@@ -28,13 +28,15 @@ import { portObstacles } from '../../instances/placement/taken-ports.js';
 import { idsOf, isMeantToRun } from '../../projects/sets/workload-groups.js';
 import { type Asker, type ObstacleLookup, TargetObstacles } from './target-obstacles.js';
 import { type FailoverGroup, failoverGroupOf, failoverGroupsOn, instancesOf, stayingIn, wordedFor } from './failover-groups.js';
+import { leadersOf, requiredByHand, requiredByHealing, withSharers } from './required-instances.js';
 
 const ran = (group: FailoverGroup): boolean => instancesOf(group).some(isMeantToRun);
 
 /** The groups of a member that healing starts from their copies. */
 export const healable = (view: View, node: NodeRecord): FailoverGroup[] =>
   failoverGroupsOn(view, node.id)
-    .filter((group) => stayingIn(group) === undefined && commonHolders(group).length > 0)
+    .filter((group) => stayingIn(group) === undefined)
+    .filter((group) => leadersOf(group).some((leader) => commonHolders(requiredByHealing(group, leader)).length > 0))
     // A block volume of two instances goes with the one that ran.
     .sort((a, b) => Number(ran(b)) - Number(ran(a)));
 
@@ -47,6 +49,12 @@ interface Choice {
   readonly unaskedAtMs?: number | undefined;
   /** From {@link Failovers.askTargets}. */
   readonly obstacleOn: ObstacleLookup;
+}
+
+export interface Destination {
+  readonly node: NodeRecord;
+  /** The part of the group that goes there. */
+  readonly going: FailoverGroup;
 }
 
 interface Taking extends Pick<Choice, 'obstacleOn'> {
@@ -78,11 +86,12 @@ export class Failovers {
   }
 
   /**
-   * The first of `rankedHolders` that can run the whole group. A member that the user has named need not be open to the scheduler.
-   * @param plan The instance of the group that an error is worded for.
+   * The first of `rankedHolders` that can run the required instances. A member that the user has named need not be open to the scheduler.
+   * @param plan The instance of the group that is asked for, and that an error is worded for.
    * @throws Fault `conflict` with the reason for each member
    */
-  choose(view: View, plan: ReplicationPlan, group: FailoverGroup, choice: Choice, candidates = this.facts.candidates(view)): NodeRecord {
+  choose(view: View, plan: ReplicationPlan, whole: FailoverGroup, choice: Choice, candidates = this.facts.candidates(view)): Destination {
+    const group = requiredOf(view, plan, whole, choice);
     const { instance } = plan;
     // Each instance of the group must come to the same member.
     const [oldest = instance] = instancesOf(group).sort((a, b) => a.id - b.id);
@@ -94,7 +103,7 @@ export class Failovers {
         const reason = this.refusalOf(view, one, group, node, choice, candidates);
         return reason === undefined ? [] : wordedFor(instance, one.instance, reason);
       });
-      if (refusals.length === 0) return node;
+      if (refusals.length === 0) return { node, going: this.withFollowers(view, whole, { node, going: group }, choice, candidates) };
       reasons.push(`${node.name}: ${refusals[0]}`);
     }
     if (reasons.length === 0) throw conflict(whyNoHolder(plan, group, choice));
@@ -113,8 +122,8 @@ export class Failovers {
     const taken = await this.store.transaction(async (tx) => {
       const own = planOn(tx, id, fence.nodeId);
       const group = failoverGroupOf(tx, own);
-      const toNodeId = this.choose(tx, own, group, choice, candidates).id;
-      const switches = group.map((plan) => ({ plan, toNodeId, at, key: keyOf(seed, plan.instance) }));
+      const { node, going } = this.choose(tx, own, group, choice, candidates);
+      const switches = going.map((plan) => ({ plan, toNodeId: node.id, at, key: keyOf(seed, plan.instance) }));
       const records = await failOverAll(tx, fence, switches);
       for (const [instance, record] of records) {
         if (isHealing) recordOrigin(tx, instance.id, fence.nodeId);
@@ -133,7 +142,8 @@ export class Failovers {
     const groups = this.store.readNow((view) => healable(view, node));
     const obstacleOn = await this.askTargets(groups, 'healing');
     const taken = new Set<number>();
-    for (const { instance } of groups.flatMap((group) => group.slice(0, 1))) {
+    for (const { instance } of groups.flatMap(leadersOf)) {
+      if (taken.has(instance.id)) continue;
       try {
         for (const { id } of await this.take(fence, instance.id, { isHealing: true, obstacleOn })) taken.add(id);
       } catch (error) {
@@ -142,6 +152,25 @@ export class Failovers {
       }
     }
     return { taken, isComplete: groups.flat().every(({ instance }) => taken.has(instance.id)) };
+  }
+
+  /** Adds the other instances of the group that can go to the same member. */
+  private withFollowers(
+    view: View,
+    group: FailoverGroup,
+    required: Destination,
+    choice: Choice,
+    candidates: readonly Candidate[],
+  ): FailoverGroup {
+    const { node } = required;
+    let { going } = required;
+    for (const follower of group.filter((one) => !required.going.includes(one))) {
+      const more = withSharers(group, [...going, follower]);
+      const added = more.filter((one) => !going.includes(one));
+      const hasCopies = idsOf(commonHolders(added)).includes(node.id);
+      if (hasCopies && added.every((one) => this.refusalOf(view, one, more, node, choice, candidates) === undefined)) going = more;
+    }
+    return going;
   }
 
   private refusalOf(
@@ -167,6 +196,11 @@ export class Failovers {
       (unaskedAtMs === undefined ? undefined : needsConsent(view, plan, node.id, unaskedAtMs, group))
     );
   }
+}
+
+function requiredOf(view: View, plan: ReplicationPlan, group: FailoverGroup, { isLost, unaskedAtMs, member }: Choice): FailoverGroup {
+  if (!isLost) return group;
+  return unaskedAtMs === undefined ? requiredByHand(view, group, plan, member) : requiredByHealing(group, plan);
 }
 
 const labelOf = ({ project, name, expandedConfig }: InstanceRecord): Labelled | undefined => labelledOf(project, name, expandedConfig);

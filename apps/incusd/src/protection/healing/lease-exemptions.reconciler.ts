@@ -14,8 +14,11 @@ import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { GuestLeases } from '../replication/core/guest-leases.js';
 import { StoreOf } from '../../core/store.port.js';
+import { isMeantToRun } from '../../projects/sets/workload-groups.js';
 import { holdersOf } from './copy-holders.js';
 import { sharedInstances } from './shared-roots.js';
+import { volumesAllow, withSharers } from './required-instances.js';
+import { failoverGroupOf } from './failover-groups.js';
 
 const COLLECT_MS = 200;
 const RETRY_MS = 5_000;
@@ -32,14 +35,20 @@ const matters = ({ changes }: Commit): boolean =>
 const shapeOf = (value: unknown): string => (typeof value === 'string' ? value.replaceAll(/"settledMs":[\d.]+/g, '') : '');
 
 /** Whether the lease would stop the instance, although no other member could start it. Members that are only away for now count. */
-function isStoppedInVain(view: View, id: number, nodeId: number): boolean {
+export function isStoppedInVain(view: View, id: number, nodeId: number): boolean {
   const instance = findInstanceById(view, id);
   if (instance?.nodeId !== nodeId) return false;
   const plan = planReplication(view, instance, isSharedPool);
   if (plan.volumes.length === 0) return listServers(view).length < 2 || !mayLeaveMember(view, instance);
   // The former volumes of a move are a copy a moment later.
   if (plan.replicas.length === 0 || plan.replicas.some(({ state }) => state === 'departed' || state === 'promoting')) return false;
-  return holdersOf(plan).every((node) => failoverObstacle(view, plan, node.id) !== undefined);
+  // A stopped instance can still go alone after the others have taken its volume.
+  if (plan.shared.length === 0 || !isMeantToRun(instance))
+    return holdersOf(plan).every((node) => failoverObstacle(view, plan, node.id) !== undefined);
+  const tied = withSharers(failoverGroupOf(view, plan), [plan]);
+  // A copy that one of the others is yet to get counts, because its commit would not end this exemption.
+  const isCommon = (target: number): boolean => tied.every(({ targets }) => targets.some((node) => node.id === target));
+  return !holdersOf(plan).some((node) => isCommon(node.id) && volumesAllow(view, tied, node.id));
 }
 
 /** Keeps the fence from stopping instances that no other member could start. Without healing it does nothing. */

@@ -2,9 +2,10 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { findInstanceById, getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { getNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { planReplication } from '@incus/db/repositories/replication/replication-plans.js';
+import { planReplication, shownTo } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import type { ClusterNotices } from '@incus/api/cluster/cluster.js';
 import type { Caller } from '../../core/access/caller.js';
 import { resourcesOf } from '../../instances/core/instance-resources.js';
 import { hostShutdownMs } from '../../instances/lifecycle/power-actions.js';
@@ -19,7 +20,7 @@ import { isStartProtected } from '../../instances/core/security-keys.js';
 import { may } from '../../core/access/authorizer.js';
 import { SERVER } from '../../core/access/entitlements.js';
 import { StepRouter } from '../../cluster/evacuation/step-router.js';
-import { demandMoves, idsOf } from '../../projects/sets/workload-groups.js';
+import { demandMoves, groupOf, idsOf } from '../../projects/sets/workload-groups.js';
 import { requireSilentHost } from './silent-host.js';
 import { type FailoverGroup, failoverGroupOf, instancesOf } from './failover-groups.js';
 import type { ObstacleLookup } from './target-obstacles.js';
@@ -62,8 +63,10 @@ export class ManualFailover {
       return { plan: own, group: all, owner: node, isLost: !isReachable };
     });
     const { instance } = plan;
-    const choice = { member: member || undefined, isLost, obstacleOn: await this.failovers.askTargets([group], 'user') };
-    const target = this.store.readNow((view) => this.failovers.choose(view, plan, group, choice));
+    // Even a refusal would tell a tenant whether a path of the host exists.
+    const asker = may(caller, 'can_edit', SERVER) ? 'user' : 'nobody';
+    const choice = { member: member || undefined, isLost, obstacleOn: await this.failovers.askTargets([group], asker) };
+    const target = this.store.readNow((view) => this.failovers.choose(view, plan, group, choice).node);
     if (isLost) this.store.readNow((view) => requireLeaseMs(view, owner));
     return this.operations.begin(caller, {
       description: 'Failing over instance',
@@ -99,12 +102,17 @@ export class ManualFailover {
   ): Promise<void> {
     const onWait = (ms: number): void =>
       operation.updateMetadata({ failover_progress: `Waiting ${Math.ceil(ms / 1000)} s until the lease of "${owner.name}" has run out` });
+    const neighbours = this.store.readNow((view) => groupOf(view, instance));
     const fence = await this.fences.run(owner, signal, onWait);
     const now = await this.store.read((view) => findInstanceById(view, instance.id));
     if (now === undefined) throw new Fault('not-found', 'Instance not found');
     // Healing may have been faster.
     if (now.nodeId === owner.id) await this.failovers.take(fence, instance.id, { caller, member, obstacleOn, isHealing: false });
-    const taken = this.store.readNow((view) => instancesOf(group).flatMap(({ id }) => findInstanceById(view, id) ?? []));
+    const all = this.store.readNow((view) => neighbours.flatMap(({ id }) => findInstanceById(view, id) ?? []));
+    const taken = all.filter(({ id, nodeId }) => nodeId !== owner.id && idsOf(instancesOf(group)).includes(id));
+    const left = all.filter(({ nodeId }) => nodeId === owner.id);
+    const notices = left.map((other) => `The failover has left ${shownTo(instance, other)} on the lost member`);
+    if (notices.length > 0) operation.updateMetadata({ x_notices: notices } satisfies ClusterNotices);
     await this.steps.resume(caller, taken, signal);
   }
 }

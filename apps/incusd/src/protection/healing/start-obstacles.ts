@@ -16,6 +16,7 @@ import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js'
 import { VolumeTrees } from '../replication/core/volume-trees.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../core/store.port.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
 
 /** A start would create its directory empty, and the user has not said that its content may be lost. */
 const needsContent = (disk: ConfigMap): boolean =>
@@ -38,14 +39,11 @@ function hostPathOf(device: ConfigMap): string | undefined {
 export const needsHostPaths = ({ expandedDevices }: InstanceRecord): boolean =>
   Object.values(expandedDevices).some((device) => hostPathOf(device) !== undefined);
 
-async function missingPath({ expandedDevices }: InstanceRecord, onlyData: boolean): Promise<string | undefined> {
+async function missingPath({ expandedDevices }: InstanceRecord, onlyData: boolean, advice: string): Promise<string | undefined> {
   for (const [name, device] of Object.entries(expandedDevices)) {
     const path = onlyData && !needsContent(device) ? undefined : hostPathOf(device);
     if (path === undefined || (await unlessLate(path, isPresent))) continue;
-    const advice = needsContent(device)
-      ? '. Put its data there, use a volume, or set source.backup=false to start with an empty directory'
-      : '';
-    return `It lacks ${quote(path)}, which the device ${quote(name)} needs${advice}`;
+    return `It lacks ${quote(path)}, which the device ${quote(name)} needs${needsContent(device) ? `. ${advice}` : ''}`;
   }
   return undefined;
 }
@@ -58,22 +56,29 @@ export class StartObstacles {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(DriverFactsService) private readonly drivers: DriverFactsService,
+    @PeersOf private readonly peers: Peers,
   ) {}
 
   /** @param onlyData Only directories that a start would create empty count. @returns By ID, for the instances that would not start. */
   async of(ids: readonly number[], onlyData = false): Promise<Record<string, string>> {
     const found: Record<string, string> = {};
     for (const instance of this.store.readNow((view) => ids.flatMap((id) => findInstanceById(view, id) ?? []))) {
-      const obstacle = await (onlyData ? missingPath(instance, true) : this.obstacleOf(instance)).catch(publicMessageOf);
+      const obstacle = await (onlyData ? missingPath(instance, true, this.advice) : this.obstacleOf(instance)).catch(publicMessageOf);
       if (obstacle !== undefined) found[instance.id] = obstacle;
     }
     return found;
   }
 
+  private get advice(): string {
+    return this.peers.gate.has('stackData')
+      ? 'Put its data there, use a volume, or set source.backup=false to start with an empty directory'
+      : 'Put its data there, or use a volume';
+  }
+
   private async obstacleOf(instance: InstanceRecord): Promise<string | undefined> {
     for (const { type, pool } of Object.values(instance.expandedDevices)) if (type === 'disk' && pool) this.mounts.usable(pool);
     await this.drivers.requireType(instance.type);
-    return (await missingPath(instance, false)) ?? this.missingTree(instance);
+    return (await missingPath(instance, false, this.advice)) ?? this.missingTree(instance);
   }
 
   private async missingTree(instance: InstanceRecord): Promise<string | undefined> {

@@ -33,5 +33,6 @@ test('a missing path of the host blocks a failover unless it is excluded, and te
   expect(await blockedFor('status')).toEqual(['absent', 'created', 'optional']);
   expect(await blockedFor('healing')).toEqual(await blockedFor('status'));
   expect(await blockedFor('user')).toEqual(['created', 'optional']);
+  expect(await blockedFor('nobody')).toEqual([]);
   expect(await blockedFor('tenant')).toEqual([]);
 });

@@ -12,6 +12,9 @@ import { leftBehind } from '../healing/failover-groups.js';
 
 const NOT_ASKED = 'Only administrators see whether the target has the host paths and devices that it needs';
 
+const goesWith = (plan: FailoverProtection, other: FailoverProtection | undefined): boolean =>
+  plan.status === 'automatic' ? other?.status === 'automatic' : Boolean(other?.member);
+
 /** Plans the loss of each member, and names what each failover would leave behind. */
 @Injectable()
 export class FailoverOutlook {
@@ -29,12 +32,12 @@ export class FailoverOutlook {
     const servers = this.thisMember.isClustered ? this.store.readNow(listServers) : [];
     const plans = await Promise.all(servers.map((node) => this.plans.of(node, seesHosts ? 'status' : 'tenant')));
     const found = new Map(plans.flatMap((ofMember) => [...ofMember]));
-    const goes = (id: number): boolean => Boolean(found.get(id)?.member);
     this.store.readNow((view) => {
       for (const [id, plan] of found) {
-        const instance = goes(id) ? findInstanceById(view, id) : undefined;
+        const instance = plan.member ? findInstanceById(view, id) : undefined;
         if (instance === undefined) continue;
         const isUnasked = !seesHosts && groupOf(view, instance).some(needsHostPaths);
+        const goes = (other: number): boolean => goesWith(plan, found.get(other));
         const notes = [plan.reason, isUnasked && NOT_ASKED, ...leftBehind(view, instance, goes)];
         found.set(id, { ...plan, reason: notes.filter(Boolean).join('. ') });
       }
