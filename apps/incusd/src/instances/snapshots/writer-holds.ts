@@ -12,10 +12,12 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Store } from '@incus/db/store/store.js';
+import { isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
 import { LOCK_TIMEOUT_MS } from '../../core/changes/lock-wait.js';
 import { StoreOf } from '../../core/store.port.js';
 import { nested } from '../../storage/core/nested.js';
 import type { Hold, VolumeWriters, Writers } from '../../storage/core/volume-writers.port.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 
 const inLockOrder = (instances: readonly InstanceRecord[]): InstanceRecord[] =>
   [...new Map(instances.map((instance) => [instance.id, instance])).values()].sort((a, b) => a.id - b.id);
@@ -32,6 +34,7 @@ export class WriterHolds implements VolumeWriters {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @EventHubOf private readonly events: EventHub,
+    @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
   writersOf(volume: StorageVolumeRecord): Writers {
@@ -40,8 +43,8 @@ export class WriterHolds implements VolumeWriters {
       .filter(({ instance }) => (volume.nodeId ?? instance.nodeId) === instance.nodeId)
       .filter(({ instance, device }) => !isTrue(instance.expandedDevices[device]?.['readonly']));
     return {
-      here: inLockOrder(attached.map(({ instance }) => instance).filter(({ id }) => this.runtime.isRunning(id))),
-      areElsewhere: volume.nodeId === undefined && attached.some((one) => isOfRunning(one) && !this.runtime.isRunning(one.instance.id)),
+      here: inLockOrder(attached.map(({ instance }) => instance).filter((instance) => this.runsOrStarts(instance))),
+      areElsewhere: volume.nodeId === undefined && attached.some((one) => isOfRunning(one) && !this.runsOrStarts(one.instance)),
     };
   }
 
@@ -105,5 +108,12 @@ export class WriterHolds implements VolumeWriters {
     await this.runtime.driver(instance.type).unfreeze(this.specs.known(instance));
     this.runtime.setFrozen(instance.id, false);
     return true;
+  }
+
+  /** Its lock either delays the start, or is free only when there is a guest to freeze. */
+  private runsOrStarts({ id, nodeId, config }: InstanceRecord): boolean {
+    const activity = this.runtime.activity(id);
+    if (this.runtime.isRunning(id) || activity === 'start' || activity === 'restart') return true;
+    return nodeId === this.thisMember.id && isBetweenRestarts(config);
   }
 }

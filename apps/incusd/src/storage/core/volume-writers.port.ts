@@ -3,7 +3,7 @@ import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage
 import type { Caller } from '../../core/access/caller.js';
 import type { Disk } from '../../core/stalls.js';
 
-/** The running instances that can write to something. Those of other members cannot be frozen from here. */
+/** The running or starting instances that can write to something. Those of other members cannot be frozen from here. */
 export interface Writers {
   readonly here: InstanceRecord[];
   readonly areElsewhere: boolean;

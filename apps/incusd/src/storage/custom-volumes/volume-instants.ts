@@ -1,16 +1,18 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invariant } from '@incus/base/invariant.js';
-import { quote } from '@incus/api/values/go-text.js';
+import { isFalse, quote } from '@incus/api/values/go-text.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Caller } from '../../core/access/caller.js';
 import type { Disk } from '../../core/stalls.js';
-import { capabilitiesOf, copySource, withDraft } from '../core/usable-pool.js';
+import { capabilitiesOf, copySource } from '../core/usable-pool.js';
 import { refOf } from '../core/volume-names.js';
 import type { VolumeWriters } from '../core/volume-writers.port.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
+import { Log } from '../../core/log.js';
 
 /** A writer may be starting, stopping or taking a snapshot of its own. */
 const WRITER_WAIT_MS = 60_000;
+const PAUSE_ADVICE = 'With backups.quiesce=false on the volume they run on, which can damage a database in the snapshot';
 
 interface Reading {
   readonly caller: Caller | undefined;
@@ -23,17 +25,27 @@ interface Reading {
 export class VolumeInstants {
   private connected: VolumeWriters | undefined;
 
-  constructor(@Inject(PoolMounts) private readonly mounts: PoolMounts) {}
+  constructor(
+    @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Log private readonly log: Log,
+  ) {}
 
   /** The instances feature depends on this one, so it cannot be injected. */
   connect(writers: VolumeWriters): void {
     this.connected = writers;
   }
 
-  snapshot(reading: Reading, take: () => Promise<void>): Promise<void> {
+  async snapshot(reading: Reading, take: () => Promise<void>): Promise<void> {
     const { volume, signal } = reading;
-    if (!this.mayTear(volume)) return take();
-    return withDraft(this.mounts.usable(volume.pool), refOf(volume), signal, () => this.frozen(reading, [], take));
+    if (!this.mayTear(volume) || !this.mayFreeze(volume)) return take();
+    const { driver, spec } = this.mounts.usable(volume.pool);
+    const draft = await driver.snapshots.draft?.(spec, { pool: spec, from: refOf(volume) }, signal);
+    if (draft === undefined) this.warnOfPause(reading);
+    try {
+      await this.frozen(reading, [], take);
+    } finally {
+      await draft?.release();
+    }
   }
 
   /** Without a draft the writers would be frozen for the whole copy, so it only warns then. */
@@ -42,7 +54,7 @@ export class VolumeInstants {
     if (!this.mayTear(volume)) return copy();
     const to = this.mounts.usable(target.pool);
     const source = await copySource(this.mounts.usable(volume.pool), refOf(volume), to);
-    const draft = await to.driver.snapshots.draft?.(to.spec, source, signal);
+    const draft = this.mayFreeze(volume) ? await to.driver.snapshots.draft?.(to.spec, source, signal) : undefined;
     if (draft === undefined) {
       this.warnIfWritten(caller, volume);
       return copy();
@@ -71,6 +83,17 @@ export class VolumeInstants {
     if (volume.contentType === 'iso' || !capabilitiesOf(this.mounts.usable(volume.pool)).copiesSnapshots) return false;
     const { here, areElsewhere } = this.writers.writersOf(volume);
     return here.length > 0 || areElsewhere;
+  }
+
+  private mayFreeze({ pool, config }: StorageVolumeRecord): boolean {
+    return !isFalse(config['backups.quiesce'] || this.mounts.usable(pool).spec.config['volume.backups.quiesce']);
+  }
+
+  /** A schedule has no caller. */
+  private warnOfPause({ caller, volume: { project, pool, name } }: Reading): void {
+    const text = `The instances that write to volume ${quote(name)} are frozen until all of it is copied. ${PAUSE_ADVICE}`;
+    if (caller?.warn === undefined) this.log.warn({ project, pool }, text);
+    else caller.warn(text);
   }
 
   private frozen({ caller, volume }: Reading, targets: readonly Disk[], work: () => Promise<void>): Promise<void> {

@@ -98,10 +98,17 @@ export interface InstanceVolumes {
   /** For disk devices with `pool=` and `source=`. @throws Fault `not-found`; `conflict` while an NBD client has the volume */
   custom(pool: string, project: string, name: string): Promise<AttachedVolume>;
   /**
-   * Runs `fill` while holding the lock of a custom volume, unless a call for the whole volume has left content in it before.
-   * @param fill Gets the volume's directory and configuration, and returns whether there is content now.
+   * Runs a fill while holding the lock of a custom volume, unless a call for the whole volume has left content in it before.
+   * @param fillOf Gets the volume's directory and configuration.
    */
-  fillOnce(volume: FilledVolume, fill: (path: string, config: Readonly<Record<string, string>>) => Promise<boolean>): Promise<void>;
+  fillOnce(volume: FilledVolume, fillOf: (path: string, config: Readonly<Record<string, string>>) => InitialFill): Promise<void>;
+}
+
+export interface InitialFill {
+  /** Called without the lock. */
+  readonly isDone: () => Promise<boolean>;
+  /** @returns Whether there is content now. */
+  readonly run: () => Promise<boolean>;
 }
 
 /** A custom volume, or a directory in it. `project` is that of the instance. */

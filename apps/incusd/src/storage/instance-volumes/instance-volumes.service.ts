@@ -305,7 +305,7 @@ export class InstanceVolumesService implements InstanceVolumes {
     };
   }
 
-  async fillOnce({ pool, project, name, isWhole }: FilledVolume, fill: Parameters<InstanceVolumes['fillOnce']>[1]): Promise<void> {
+  async fillOnce({ pool, project, name, isWhole }: FilledVolume, fillOf: Parameters<InstanceVolumes['fillOnce']>[1]): Promise<void> {
     const find = (view: View): StorageVolumeRecord =>
       getStorageVolume(view, {
         pool,
@@ -317,15 +317,17 @@ export class InstanceVolumesService implements InstanceVolumes {
     const volume = this.store.readNow(find);
     if (isWhole && isTrue(volume.config[COPIED_KEY])) return;
     const { driver, spec } = this.mounts.usable(pool);
-    const work = async (): Promise<void> => {
-      const hasContent = await fill(driver.volumes.path(spec, customRef(volume)), volume.config);
+    const fill = fillOf(driver.volumes.path(spec, customRef(volume)), volume.config);
+    const record = async (hasContent: boolean): Promise<void> => {
       if (!hasContent || !isWhole) return;
       await this.store.transaction(async (tx) => {
         const { id, description, config } = find(tx);
         await updateStorageVolume(tx, id, { description, config: { ...config, [COPIED_KEY]: 'true' } });
       });
     };
-    await this.locks.run(volume, work, { onlyReads: true });
+    // A snapshot may have the lock, and wait for the instance that starts.
+    if (await fill.isDone()) return record(true);
+    await this.locks.run(volume, async () => record(await fill.run()), { onlyReads: true });
   }
 
   /** Inserts the row that lists a cached image among the pool's volumes. */

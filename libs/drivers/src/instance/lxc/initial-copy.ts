@@ -54,6 +54,13 @@ export async function copyInitialFiles(copy: InitialCopy): Promise<boolean> {
   }
 }
 
+/** Whether {@link copyInitialFiles} has nothing to do. It may run during that. */
+export async function isFilled(copy: InitialCopy): Promise<boolean> {
+  const directory = await openCreating(copy.volume, copy.path, { ...copy.defaults, ...copy.chosen });
+  const names = await readdir(entryOf(directory, '.')).finally(() => directory.close());
+  return hasContent(names) && !names.includes(PARTIAL) && !names.includes(COMPLETE);
+}
+
 const hasContent = (names: readonly string[]): boolean => names.some((name) => !NOT_CONTENT.has(name));
 
 /** @returns false if the container has no directory to copy */

@@ -10,7 +10,7 @@ import { mkdir, rename } from '../../host/lanes/files.js';
 import type { Draft } from '../contract/snapshots.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
 import { discardStaged } from '../trees/discard-staged.js';
-import { Mirror } from '../trees/mirror.js';
+import { canDraft, Mirror } from '../trees/mirror.js';
 
 /** Trees as plain directories. A clone is a copy, with reflinks where the file system has them. */
 export class DirTrees implements Trees {
@@ -38,8 +38,9 @@ export class DirTrees implements Trees {
     return this.trash.makeApart(path);
   }
 
-  async draft(source: CopySource, path: string, signal: AbortSignal): Promise<Draft> {
+  async draft(source: CopySource, path: string, signal: AbortSignal): Promise<Draft | undefined> {
     const from = sourcePath(source);
+    if (!(await canDraft(from))) return undefined;
     // The checkpoint of a stack drafts all its volumes before it asks for their snapshots.
     if (this.drafts.has(from)) return { release: () => Promise.resolve() };
     const mirror = await Mirror.open({ sidecar: this.sidecar, source: from, target: path });

@@ -1,11 +1,17 @@
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { type RunningProcess, start } from '../../host/programs/process.js';
+import { statfs } from '../../host/lanes/files.js';
 import { copyFailure } from './tree-copy.js';
 
 /** Little changes during a pass this short, so a further one would not shorten the last. */
 const SHORT_PASS_MS = 1_000;
 const DRAFT_PASSES_MAX = 3;
+/** ext4, XFS, btrfs and F2FS by their `f_type`, as in `begin_draft` of `mirror.c`. */
+const DRAFTED_FILE_SYSTEMS: ReadonlySet<number> = new Set([0xef53, 0x58465342, 0x9123683e, 0xf2f52010]);
+
+/** Elsewhere a draft copies nothing. */
+export const canDraft = async (source: string): Promise<boolean> => DRAFTED_FILE_SYSTEMS.has((await statfs(source)).type);
 
 export interface MirrorOrder {
   readonly sidecar: string;

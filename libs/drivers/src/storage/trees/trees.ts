@@ -41,7 +41,7 @@ export interface Trees {
    */
   copy(source: CopySource, path: string, signal: AbortSignal, volume?: VolumeSpec): Promise<void>;
   /** See `Snapshots.draft`. The next {@link copy} of the source uses it. @param path Its temporary name. */
-  draft?(source: CopySource, path: string, signal: AbortSignal): Promise<Draft>;
+  draft?(source: CopySource, path: string, signal: AbortSignal): Promise<Draft | undefined>;
   /** As {@link copy}, from any tree of this pool, such as a staged one. */
   clone(from: string, path: string, signal: AbortSignal): Promise<void>;
   /** As {@link clone}, for a tree that is only read and then discarded. It ignores a pool's wish for whole copies. Default: `clone`. */

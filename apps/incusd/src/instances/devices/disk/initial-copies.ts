@@ -3,7 +3,7 @@ import { isSame } from '@incus/api/devices/option-checks.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { copyInitialFiles } from '@incus/drivers/instance/lxc/initial-copy.js';
+import { copyInitialFiles, isFilled } from '@incus/drivers/instance/lxc/initial-copy.js';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { InstanceVolumes } from '../../../storage/instance-volumes/instance-volumes.port.js';
 import { attachedDisks } from './disk-selectors.js';
@@ -31,7 +31,7 @@ export class InitialCopies {
     const path = inside.join('/');
     await this.volumes.fillOnce({ pool: disk['pool'] ?? '', project, name, isWhole: path === '' }, (volume, config) => {
       const stored = isTrue(config['security.unmapped']) ? idmap : [];
-      return copyInitialFiles({
+      const copy = {
         sidecarPath: this.sidecarPath,
         root: { rootfsPath, idmap: stored },
         mount: { device, target: disk['path'] ?? '' },
@@ -39,7 +39,8 @@ export class InitialCopies {
         path,
         defaults: rootOwnership(stored),
         chosen: { ...(path === '' ? chosenOwnership(config, []) : {}), ...chosenOwnership(disk, stored) },
-      });
+      };
+      return { isDone: () => isFilled(copy), run: () => copyInitialFiles(copy) };
     });
   }
 }
