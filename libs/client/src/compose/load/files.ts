@@ -12,8 +12,8 @@ export interface FileFacts {
 /** A larger directory is not copied at each backup and update, unless the user chooses that. */
 export const COPY_LIMIT = { bytes: 10 * 2 ** 30, files: 100_000, text: '10 GiB or 100,000 files' } as const;
 
-/** `special`: a socket, a pipe or a device. A path that does not exist is `small`. */
-export type Extent = 'small' | 'large' | 'special';
+/** `special`: a socket, a pipe or a device. `unknown`: the user may not read all of it. A path that does not exist is `small`. */
+export type Extent = 'small' | 'large' | 'special' | 'unknown';
 
 /** Of a path that has no files, or does not exist. */
 export const EMPTY_DIGEST = 'empty';

@@ -4,7 +4,7 @@ import { COPY_LIMIT } from '../load/files.js';
 import type { YamlValue } from '../yaml-value.js';
 import { requireKnownKeys } from './known-keys.js';
 import type { Stack } from './stack.js';
-import { isRelative } from './relative-paths.js';
+import { contains, isRelative, localPath } from './relative-paths.js';
 
 const ADVICE = 'Choose with "x-incus: {backup: true}" or "false" on the mount';
 
@@ -13,8 +13,10 @@ export function backupChoice(
   mount: YamlValue,
   written: string,
   { service, path, source }: Pick<StackDisk, 'service' | 'path' | 'source'>,
-  { layout: { data }, server, files }: Stack,
+  stack: Stack,
 ): string {
+  const { server, files } = stack;
+  const { data } = stack.layout;
   requireKnownKeys(mount.get('x-incus'), ['backup']);
   const chosen = mount.get('x-incus').get('backup');
   if (data === undefined) {
@@ -26,9 +28,14 @@ export function backupChoice(
   const former = disks.find((disk) => disk.service === service && disk.path === path) ?? disks[0];
   if (former?.backup) return former.backup;
   if (!isRelative(written) || data.restricted) return '';
+  const leaveOut = (reason: string): string => {
+    files.warn(mount.problem(`backups and rollbacks leave out ${source}, because ${reason}. ${ADVICE}`));
+    return '';
+  };
+  // A rollback would take back the Compose file, and the user's work beside it.
+  if (contains(localPath(stack, written, mount.directory), localPath(stack, '.'))) return leaveOut('it contains the files of the stack');
   const extent = server.isLocal ? files.trees?.extentOf(source) : undefined;
   if (extent === 'small') return 'true';
-  const reason = extent === 'large' ? `it has more than ${COPY_LIMIT.text}` : 'its size is not known here';
-  if (extent !== 'special') files.warn(mount.problem(`backups and rollbacks leave out ${source}, because ${reason}. ${ADVICE}`));
-  return '';
+  if (extent === 'special') return '';
+  return leaveOut(extent === 'large' ? `it has more than ${COPY_LIMIT.text}` : 'its size is not known here');
 }

@@ -364,6 +364,11 @@ describe('a relative path', () => {
     expect(warnings).toEqual([expect.stringMatching(/more than 10 GiB/)]);
   });
 
+  test.each(['.', '..'])('is not in backups as %s, which has the files of the stack', async (path) => {
+    expect((await disk(`"${path}:/a"`))['source.backup']).toBeUndefined();
+    expect(warnings).toEqual([expect.stringMatching(/contains the files of the stack/)]);
+  });
+
   test('keeps its bind or its volume, and never gets an empty volume in their place', async () => {
     const volumes = [{ pool: 'fast', name: 'moved', path: './data', file: '', digest: '', filled: true }];
     expect(await disk('"./data/db:/a"', having({ volumes }))).toMatchObject({ pool: 'fast', source: 'moved/db' });

@@ -12,24 +12,27 @@ interface Entry {
 }
 
 /** A database closes its directory to the user, and deletes files at any time. */
-function ifReachable<T>(work: () => T): T | undefined {
+function ifReachable<T>(work: () => T, onDenied?: () => void): T | undefined {
   try {
     return work();
   } catch (error) {
-    if (['EACCES', 'EPERM', 'ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
-    throw error;
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'EACCES' || code === 'EPERM') onDenied?.();
+    else if (code !== 'ENOENT' && code !== 'ENOTDIR') throw error;
+    return undefined;
   }
 }
 
 /** Follows no link but the first. */
-function* walk(path: string, stat: (path: string) => Stats = statSync): Generator<Entry> {
-  const stats = ifReachable(() => stat(path));
+function* walk(path: string, onDenied?: () => void, stat: (path: string) => Stats = statSync): Generator<Entry> {
+  const stats = ifReachable(() => stat(path), onDenied);
   if (stats === undefined) return;
   yield { path, stats };
-  const directory = stats.isDirectory() ? ifReachable(() => opendirSync(path)) : undefined;
+  const directory = stats.isDirectory() ? ifReachable(() => opendirSync(path), onDenied) : undefined;
   if (directory === undefined) return;
   try {
-    for (let entry = directory.readSync(); entry !== null; entry = directory.readSync()) yield* walk(join(path, entry.name), lstatSync);
+    for (let entry = directory.readSync(); entry !== null; entry = directory.readSync())
+      yield* walk(join(path, entry.name), onDenied, lstatSync);
   } finally {
     directory.closeSync();
   }
@@ -38,12 +41,13 @@ function* walk(path: string, stat: (path: string) => Stats = statSync): Generato
 function extentOf(root: string): Extent {
   let bytes = 0;
   let files = 0;
-  for (const { path, stats } of walk(root)) {
+  let extent: Extent = 'small';
+  for (const { path, stats } of walk(root, () => (extent = 'unknown'))) {
     if (path === root && !stats.isFile() && !stats.isDirectory()) return 'special';
     bytes += stats.size;
     if (++files > COPY_LIMIT.files || bytes > COPY_LIMIT.bytes) return 'large';
   }
-  return 'small';
+  return extent;
 }
 
 /** Without times and owners, in which two checkouts differ. */
