@@ -6,12 +6,15 @@ import type { ApplyPlan } from '@incus/api/server/apply.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
+import { WriterHolds } from '../instances/snapshots/writer-holds.js';
+import { HostPathCopies } from './apply/updates/host-path-copies.js';
 
 // A copy of a host path waits for all writes to the file system.
 jest.setTimeout(120_000);
 
 const ON_VOLUME = { data: { type: 'disk', pool: 'pool', source: 'data', path: '/data' } };
 const BROKEN = { 'limits.kernel.nofile': '200' };
+const INCLUDED = { 'source.backup': 'true' };
 
 let slice: DaemonSlice;
 
@@ -35,6 +38,7 @@ const stack = (...services: object[]) => ({
 const apply = async (...services: object[]): Promise<string> => slice.outcome(await slice.ask('POST', '/1.0/x-apply', stack(...services)));
 const notesOf = async (...services: object[]): Promise<string> =>
   (await slice.ok<ApplyPlan>('POST', '/1.0/x-plans/apply', stack(...services))).notes.map(({ message }) => message).join('\n');
+const rollBack = async (): Promise<string> => slice.outcome(await slice.ask('POST', '/1.0/x-stacks/shop', { action: 'rollback' }));
 
 /** The next start of `app` runs `damage`, and fails. */
 function failApp(damage = (): void => undefined): void {
@@ -110,4 +114,66 @@ test('the snapshot of a volume freezes its writers only', async () => {
   const freeze = jest.spyOn(slice.get(InstanceRuntime).driver('container'), 'freeze');
   expect(await slice.outcome(await slice.ask('POST', '/1.0/storage-pools/pool/volumes/custom/data/snapshots', { name: 'one' }))).toBe('');
   expect(freeze.mock.calls.map(([{ name }]) => name)).toEqual(['db']);
+});
+
+test('backups.quiesce=false lets the writers run during a snapshot', async () => {
+  const volume = '/1.0/storage-pools/pool/volumes/custom/data';
+  expect(await apply(service('db', ON_VOLUME))).toBe('');
+  await slice.ok('PATCH', volume, { config: { 'backups.quiesce': 'false' } });
+  slice.events.length = 0;
+  expect(await slice.outcome(await slice.ask('POST', `${volume}/snapshots`, { name: 'one' }))).toBe('');
+  expect(slice.actions().join()).not.toContain('instance-paused');
+});
+
+test('an apply first ends a restore that has left a host path half filled', async () => {
+  const disks = bind('data', INCLUDED);
+  writeFileSync(host('data/table'), 'orders');
+  expect(await apply(service('app', disks))).toBe('');
+  expect(await apply(service('app', disks, BROKEN))).toBe('');
+  jest.spyOn(slice.get(HostPathCopies), 'restore').mockImplementationOnce(async () => {
+    rmSync(host('data/table'));
+    throw new Error('interrupted');
+  });
+  expect(await rollBack()).toContain('interrupted');
+  expect(await apply(service('app', disks))).toBe('');
+  expect(readFileSync(host('data/table'), 'utf8')).toBe('orders');
+});
+
+test('a rollback starts what the client has stopped for the update', async () => {
+  expect(await apply({ ...service('app', {}), state: 'stopped' })).toBe('');
+  failApp();
+  const post = { ...stack(service('app', {}, BROKEN)), stopped: ['app'] };
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/x-apply', post))).toContain('back as it was');
+  expect(await slice.ok('GET', '/1.0/instances/app')).toMatchObject({ status: 'Running' });
+});
+
+test('a store and its follower stop after the snapshots of root disks', async () => {
+  const db = service('db', ON_VOLUME, { 'user.compose.checkpoint': 'stop' });
+  const side = { ...service('side', {}), depends_on: ['db'], restarts_with: ['db'] };
+  expect(await apply(db, side, service('app', {}))).toBe('');
+  slice.events.length = 0;
+  failApp();
+  expect(await apply(db, side, service('app', {}, BROKEN))).toContain('back as it was');
+  expect(slice.actions().join()).toMatch(
+    /instance-snapshot-created.*shutdown[^,]*side.*shutdown[^,]*db.*volume-snapshot-created.*started[^,]*db.*started[^,]*side.*restored/,
+  );
+});
+
+test('a host path with an excluded read-only disk in it is left out', async () => {
+  mkdirSync(host('data/films'));
+  const disks = { ...bind('data', INCLUDED), ...bind('data/films', { readonly: 'true', 'source.backup': 'false' }) };
+  expect(await apply(service('app', disks))).toBe('');
+  expect(await notesOf(service('app', disks, BROKEN))).toContain(`${host('data/films')} has source.backup=false`);
+});
+
+test('an instance is a writer of its volume while it starts', async () => {
+  expect(await apply({ ...service('app', ON_VOLUME), state: 'stopped' })).toBe('');
+  const writersOf = jest.spyOn(slice.get(WriterHolds), 'writersOf');
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/storage-pools/pool/volumes/custom/data/snapshots', { name: 'one' }))).toBe('');
+  const [volume] = writersOf.mock.calls[0]!;
+  let writers = slice.get(WriterHolds).writersOf(volume).here;
+  expect(writers).toEqual([]);
+  failApp(() => (writers = slice.get(WriterHolds).writersOf(volume).here));
+  expect(await slice.outcome(await slice.ask('PUT', '/1.0/instances/app/state', { action: 'start' }))).toContain('broken');
+  expect(writers).toMatchObject([{ name: 'app' }]);
 });

@@ -45,9 +45,10 @@ export class RollbackWorkflow {
 
   private async plan(run: Run, held: HeldSet<RollbackState>, stack: StackRef): Promise<void> {
     requireSameStack(stack, held);
-    const isAlmostDone = held.record.checkpoints.open?.phase === 'restored';
+    const { open } = held.record.checkpoints;
+    const isAlmostDone = open?.phase === 'restored' || open?.restoring !== undefined;
     await this.updates.clearAway(run, held);
-    if (isAlmostDone) return run.note('The interrupted rollback is finished');
+    if (isAlmostDone && held.record.checkpoints.open === undefined) return run.note('The interrupted rollback is finished');
     const checkpoint = rollbackPointOf(held.record.checkpoints);
     if (checkpoint === undefined)
       throw invalid('The stack has no update to roll back, or its project allowed no snapshots. To change it, apply the earlier file');

@@ -76,4 +76,5 @@ export const ApplyRunPostSchema = struct<ApplyRunPost>({
   source: stackSourceOrNull,
   delete_sources: flag,
   revision: uint32,
+  stopped: texts,
 });

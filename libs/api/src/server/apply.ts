@@ -118,6 +118,8 @@ export interface ApplyRunPost extends Omit<ApplyPost, 'prepares'> {
   readonly delete_sources?: boolean;
   /** The run fails unless this is still the newest revision. 0: any. */
   readonly revision?: number;
+  /** The instances that the client has stopped for this run, which a rollback starts. It needs the extension `x_stack_data`. */
+  readonly stopped?: readonly string[];
 }
 
 /** The metadata of its operation, once that has ended. */

@@ -26,8 +26,8 @@ export interface ApplyChoices {
   readonly 'no-store'?: boolean;
   /** The newest revision of the stack when its files were read from the server. */
   readonly baseRevision?: number | undefined;
-  /** Called when the plan is accepted, before directories are copied. */
-  readonly beforeFill?: (plan: ApplyPlan) => Promise<void>;
+  /** Called when the plan is accepted, before directories are copied. @returns The instances that it has stopped */
+  readonly beforeFill?: (plan: ApplyPlan) => Promise<string[]>;
 }
 
 /** Shows the plan for an input, and carries it out. */
@@ -51,10 +51,11 @@ export async function applyInput(cli: Cli, client: IncusClient, { set, described
     delete_sources: flags['no-store'],
     revision: flags.baseRevision,
   };
-  await flags.beforeFill?.(plan);
+  const stopped = await flags.beforeFill?.(plan);
   await fillVolumes(cli, client, described, makePlan);
   // Also without changes: a different run may be under way, and images may be newer.
-  if (isOnServer) return void (await runOnSet(cli, client, { method: 'POST', url: '/1.0/x-apply', body: { ...post, ...files, discard } }));
+  if (isOnServer)
+    return void (await runOnSet(cli, client, { method: 'POST', url: '/1.0/x-apply', body: { ...post, ...files, discard, stopped } }));
   const steps = new ApplySteps(client, { wait: (operation) => waitFor(operation, new Progress(true)) });
   await steps.follow(plan, (change) => printMade(cli, change));
 }

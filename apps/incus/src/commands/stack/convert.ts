@@ -1,11 +1,15 @@
+import { resolve } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
-import type { ApplyPlan } from '@incus/api/server/apply.js';
-import type { Stack } from '@incus/api/server/stack.js';
+import type { ApplyName, ApplyPlan } from '@incus/api/server/apply.js';
+import { isHostDataDisk, type Stack } from '@incus/api/server/stack.js';
 import { STACK_DATA_EXTENSION } from '@incus/api/server/stack-data.js';
-import { quote } from '@incus/api/values/go-text.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { ApplySteps } from '@incus/client/apply-steps.js';
 import type { Described } from '@incus/client/compose/described.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import { contains } from '@incus/client/compose/translate/relative-paths.js';
 import { command } from '../../cli/command.js';
 import { boolFlag } from '../../cli/flags.js';
 import { printWarning } from '../../output/stdio.js';
@@ -39,12 +43,15 @@ they are, and later applies keep the volume. Run it on the server, as a user who
       throw new Error(`Stack ${quote(stack.name)} has no relative bind mount ${path}. Of nested ones, name the outermost`);
     const steps = new ApplySteps(client);
     const stopped: string[] = [];
-    const beforeFill = async ({ changes }: ApplyPlan): Promise<void> => {
+    const beforeFill = async ({ changes }: ApplyPlan): Promise<string[]> => {
+      const stopping = changes.filter((change) => change.steps.some(({ type }) => type === 'stop'));
+      for (const { fill } of input.described) if (fill !== undefined) await requireNoOtherWriter(client, stack, fill.source, stopping);
       for (const step of changes.toReversed().flatMap((change) => change.steps)) {
         if (step.type !== 'stop') continue;
         stopped.unshift(step.url);
         await steps.take(step);
       }
+      return stopping.map((change) => change.name);
     };
     const described = input.described.map((one) => withPresentState(one, stack));
     try {
@@ -61,6 +68,21 @@ async function requireOnServer(client: IncusClient, { name, services }: Stack): 
   const member = (await client.server()).environment?.server_name;
   const isElsewhere = (await client.isClustered()) && services.some(({ location }) => location !== member);
   if (client.transport.socketPath === '' || isElsewhere) throw new Error('Run this command on the server that has the directory');
+}
+
+async function requireNoOtherWriter(client: IncusClient, { services }: Stack, path: string, stopping: readonly ApplyName[]): Promise<void> {
+  const { value: instances } = await client.get<Instance[]>('/1.0/instances', { query: { recursion: '1', 'all-projects': 'true' } });
+  const isClustered = await client.isClustered();
+  const overlaps = (source: string): boolean => contains(source, path) || contains(path, source);
+  const writes = (disk: ConfigMap): boolean => isHostDataDisk(disk) && !isTrue(disk['readonly']) && overlaps(resolve(disk['source'] ?? ''));
+  const writer = instances
+    .filter(({ status, location }) => status !== 'Stopped' && (!isClustered || location === services[0]?.location))
+    .filter(({ name, project }) => !stopping.some((one) => one.name === name && one.project === project))
+    .find(({ expanded_devices }) => Object.values(expanded_devices ?? {}).some(writes));
+  if (writer !== undefined)
+    throw new Error(
+      `Instance ${quote(writer.name)} of project ${quote(writer.project)} can write to ${path} during the copy. Stop it first`,
+    );
 }
 
 /** A stopped service stays stopped, and none gets a newer image. */

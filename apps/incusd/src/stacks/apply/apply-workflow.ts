@@ -106,7 +106,7 @@ export class ApplyWorkflow {
     const hasCheckpoint = scope !== undefined && scope.obstacle === undefined;
     const planned = hasCheckpoint ? await this.planner.plan(run, post, { ...facts, pulled: first.pulled, hasCheckpoint }) : first;
     const before = held.record.written;
-    const update = hasCheckpoint ? { ...planned, scope, before } : undefined;
+    const update = hasCheckpoint ? { ...planned, scope, before, stopped: post.stopped ?? [] } : undefined;
     request.job = { ...order, ...planned, before, volumes, update, updatesServices: scope !== undefined, working: [] };
   }
 

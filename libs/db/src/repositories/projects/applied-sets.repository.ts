@@ -54,6 +54,8 @@ export interface Checkpoint {
   readonly instantMs?: number | undefined;
   /** The IDs of volumes, and the paths, that the rollback under way does not restore. */
   readonly spared?: readonly (number | string)[];
+  /** Set before the first host path is emptied. It is no phase, because release 0.3.0 reads those. */
+  readonly restoring?: { readonly rescues: readonly string[] };
   /** Of the stack's files. */
   readonly revision?: number;
   readonly written: Readonly<Record<string, Written>>;

@@ -1,5 +1,5 @@
-import { createReadStream, type Stats } from 'node:fs';
-import { lstat, readdir, readlink, stat } from 'node:fs/promises';
+import { constants, type Stats } from 'node:fs';
+import { lstat, open, readdir, readlink, realpath, stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { type SftpClient, writeFlags } from '@incus/client/sftp-client.js';
@@ -21,7 +21,7 @@ export class TreeCopy {
   ) {}
 
   async run(source: string, target: string): Promise<void> {
-    await this.copy(source, target, await stat(source));
+    await this.copy(await realpath(source), target, await stat(source));
   }
 
   private async copy(source: string, target: string, stats: Stats): Promise<void> {
@@ -38,7 +38,9 @@ export class TreeCopy {
 
   private async copyFile(source: string, target: string): Promise<void> {
     const file = await this.sftp.open(target, writeFlags(false));
-    await pipeline(createReadStream(source), file.writer());
+    // It may have become a link or a pipe since it was listed.
+    const local = await open(source, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+    await pipeline(local.createReadStream(), file.writer());
     await file.sync();
     await file.close();
   }

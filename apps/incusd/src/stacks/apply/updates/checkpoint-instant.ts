@@ -7,12 +7,12 @@ import { StoreOf } from '../../../core/store.port.js';
 import type { HeldSet } from '../../../projects/sets/held-set.js';
 import type { Run } from '../../../projects/sets/stack-operations.js';
 import type { Service } from '../../../projects/sets/stack-services.js';
-import { startStep, stopStep } from '../kinds/instance-steps.js';
+import { startSteps, stopStep } from '../kinds/instance-steps.js';
 import { isRunning, type Observed, observe } from './checkpoint-objects.js';
 import { forAll, freeze, takeSnapshot, thaw } from './checkpoint-requests.js';
 import { CheckpointTasks } from './checkpoint-tasks.js';
 import { coverOf, memberOf, overlap, sourceOf, writableMounts } from './covered-mounts.js';
-import { isStoppedBy, savesAtStop } from './stopped-services.js';
+import { isStoppedBy, savesAtStop, withFollowers } from './stopped-services.js';
 
 interface Order {
   readonly plan: ApplyPlan;
@@ -34,16 +34,19 @@ export class CheckpointInstant {
     const { plan, objects, services } = order;
     const located = await this.withHostPaths(run, held, outline, order);
     const writers = services.filter((one) => this.writesTo(located, one) && !isStoppedBy(plan, one.instance));
-    const restarted = writers.filter((one) => isRunning(one) && savesAtStop(one.instance, objects));
-    const stopped = services.filter((one) => restarted.includes(one) || isStoppedBy(plan, one.instance));
-    const checkpoint = { ...located, stopped: stopped.map(({ object }) => object.name) };
+    const stopped = services.filter((one) => isStoppedBy(plan, one.instance));
+    const running = services.filter((one) => isRunning(one) && !stopped.includes(one));
+    const stores = writers.filter((one) => savesAtStop(one.instance, objects));
+    const restarted = withFollowers(stores, running);
+    const checkpoint = { ...located, stopped: [...(outline.stopped ?? []), ...namesOf([...stopped, ...restarted])] };
     await record(held, checkpoint);
     await this.draft(run, held, checkpoint);
     for (const { object, instance } of stopped.toReversed()) await run.steps.take(stopStep(object, instance));
     await forAll(checkpoint.changed, (one) => takeSnapshot(run, one, checkpoint.snapshot));
+    for (const { object, instance } of restarted.toReversed()) await run.steps.take(stopStep(object, instance));
     const createdAt = clock.timestamp();
     const instantMs = await this.capture(run, held, checkpoint, (await observe(run, writers)).filter(isRunning));
-    for (const { object } of restarted) await run.finalSteps.take(startStep(object));
+    await startAgain(run, restarted);
     await this.tasks.run('release', held, checkpoint);
     await record(held, { ...checkpoint, createdAt, instantMs });
   }
@@ -83,6 +86,16 @@ export class CheckpointInstant {
       await forAll(writers, ({ object }) => thaw(run, object));
     }
   }
+}
+
+const namesOf = (services: readonly Service[]): string[] => services.map(({ object }) => object.name);
+
+/** They wait only for each other, because the update keeps other services down. */
+async function startAgain(run: Run, services: readonly Observed[]): Promise<void> {
+  const working = namesOf(services.filter(({ state }) => state.x_health?.status !== 'unhealthy'));
+  for (const { object } of services)
+    for (const step of startSteps({ ...object, depends_on: object.depends_on.filter((name) => working.includes(name)) }))
+      await run.finalSteps.take(step);
 }
 
 const record = (held: HeldSet, checkpoint: Checkpoint): Promise<void> =>

@@ -62,8 +62,14 @@ export function hostPathChoices(
     [wanted, present]
       .map((disks) => disks.flatMap((disk) => (sourceOf(disk) === source && disk['source.backup']) || []))
       .find((choices) => choices.length > 0) ?? [];
+  const readOnlyExclusions = [...services.map(({ expandedDevices }) => expandedDevices), ...objects.map(({ devices }) => devices)]
+    .flatMap((devices) => Object.values(devices))
+    .filter((disk) => isHostDataDisk(disk) && isTrue(disk['readonly']) && isFalse(disk['source.backup']))
+    .map(sourceOf);
   const obstacleTo = (source: string): string | undefined => {
-    const excluded = sources.find((other) => isWithin(other, source) && choicesOf(other).some(isFalse));
+    const excluded =
+      sources.find((other) => isWithin(other, source) && choicesOf(other).some(isFalse)) ??
+      readOnlyExclusions.find((other) => other !== source && isWithin(other, source));
     if (excluded !== undefined) return `${excluded === source ? 'it' : excluded} has source.backup=false`;
     const isIncluded = sources.some((other) => isWithin(source, other) && choicesOf(other).some(isTrue));
     return hostPathObstacle(view, services, source) ?? (isIncluded ? undefined : 'its disk lacks source.backup=true');

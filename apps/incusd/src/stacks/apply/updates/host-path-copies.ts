@@ -20,6 +20,8 @@ import { isWithin, overlap, sourceOf, writableHostDisks } from './covered-mounts
 
 /** Left free for the database, which is on the same disk. */
 const SPARE_BYTES = 256 * 1024 ** 2;
+/** NFS, CIFS and SMB2 by their `f_type`. No local disk takes their ACLs, and root may be unable to restore their owners. */
+const NETWORK_FILE_SYSTEMS: ReadonlySet<number> = new Set([0x6969, 0xff534d42, 0xfe534d42]);
 
 type Copies = Pick<CheckpointTask, 'set' | 'snapshot' | 'paths'>;
 
@@ -37,14 +39,19 @@ export class HostPathCopies {
   ) {}
 
   async examine(source: string): Promise<ExaminedPath> {
-    const path = await ifPresent(realpath(source));
-    if (path === undefined) return { source, path: source, obstacle: 'it does not exist yet' };
-    const isPlanted = path !== source && (await this.passesGuestLink(source));
-    return {
-      source,
-      path,
-      obstacle: isPlanted ? 'it leads through a symbolic link that an instance can change' : await this.obstacleTo(path),
-    };
+    try {
+      const path = await ifPresent(realpath(source));
+      if (path === undefined) return { source, path: source, obstacle: 'it does not exist yet' };
+      const isPlanted = path !== source && (await this.passesGuestLink(source));
+      return {
+        source,
+        path,
+        obstacle: isPlanted ? 'it leads through a symbolic link that an instance can change' : await this.obstacleTo(path),
+      };
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EACCES') throw error;
+      return { source, path: source, obstacle: 'its file system denies root access' };
+    }
   }
 
   /** @throws Fault `conflict` */
@@ -119,6 +126,7 @@ export class HostPathCopies {
   private async obstacleTo(path: string): Promise<string | undefined> {
     const found = await lstat(path);
     if (!found.isDirectory() && !found.isFile()) return 'it is neither a directory nor a file';
+    if (NETWORK_FILE_SYSTEMS.has((await statfs(path)).type)) return 'it is on NFS or SMB';
     const { databases, storagePools, stackData } = this.settings.paths;
     for (const own of [databases, storagePools, stackData])
       if (overlap(path, (await ifPresent(realpath(own))) ?? own)) return 'it has files of the daemon';

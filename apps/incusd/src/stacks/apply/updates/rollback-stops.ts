@@ -34,11 +34,12 @@ export class RollbackStops {
     );
     if (ranThrough.length === 0) return [];
     const before = await this.unwritten(held, checkpoint, ranThrough.flatMap(dataOf));
+    // The stop of a service that has written can flush the work of the update into any of its mounts.
+    const affected = ranThrough.filter((one) => isUp(one) && dataOf(one).some((key) => !before.includes(key))).flatMap(dataOf);
     const candidates = ranThrough.flatMap((one) => {
-      const data = dataOf(one);
+      const data = dataOf(one).filter((key) => !affected.includes(key));
       // An earlier attempt may have stopped it.
-      if (!isUp(one)) return data.filter((key) => earlier.includes(key));
-      return data.every((key) => before.includes(key)) ? data : [];
+      return isUp(one) ? data : data.filter((key) => earlier.includes(key));
     });
     const record = (spared: readonly DataKey[]): Promise<void> =>
       held.update({ checkpoints: { ...held.record.checkpoints, open: { ...checkpoint, spared, phase: 'taken' } } });

@@ -76,7 +76,13 @@ export class StackRollback {
     const name = earlier ?? (await this.rescue(run, held, checkpoint, saved, paths));
     for (const { object } of added) await run.finalSteps.take({ type: 'send', method: 'DELETE', url: objectUrl(object) });
     await forAll([...volumes.filter(({ id }) => !spared.includes(id)), ...changed], (one) => restoreSnapshot(run, one, snapshot));
-    if (restoredPaths.length > 0) await this.tasks.run('restore', held, checkpoint, { paths: restoredPaths });
+    const { rescueDirectory } = held.workflow.state;
+    const latest = [...(saved.length === 0 ? [] : [`the snapshots ${name}`]), ...(rescueDirectory === undefined ? [] : [rescueDirectory])];
+    const rescues = [...new Set([...(given.restoring?.rescues ?? []), ...latest])];
+    if (restoredPaths.length > 0) {
+      await held.update({ checkpoints: { last, open: { ...checkpoint, spared, restoring: { rescues }, phase: 'taken' } } });
+      await this.tasks.run('restore', held, checkpoint, { paths: restoredPaths });
+    }
     await this.setAside(run, held, checkpoint, name);
     await restoreSource(run, held, checkpoint.revision);
     await held.update({
@@ -84,9 +90,22 @@ export class StackRollback {
       checkpoints: { last, open: { ...checkpoint, phase: 'restored' } },
     });
     await this.finish(run, held, checkpoint);
-    const { rescueDirectory } = held.workflow.state;
-    const rescues = [...(saved.length === 0 ? [] : [`the snapshots ${name}`]), ...(rescueDirectory === undefined ? [] : [rescueDirectory])];
     return rollbackReport(checkpoint, { mounts: [...mounts, ...this.mountsIn(held)], spared, rescues });
+  }
+
+  /** Ends a rollback that may have left a host path half filled, however long ago that was. */
+  async resume(run: Run, held: HeldSet<RescueState>, checkpoint: Checkpoint): Promise<void> {
+    const problem = `An interrupted rollback may have left ${copiedPaths(checkpoint).join(', ')} incomplete`;
+    const kept = [...checkpoint.volumes, ...checkpoint.changed];
+    // Otherwise the stack could not even be deleted.
+    if (present(this.store, held, kept).length < kept.length) return run.note(`${problem}. It cannot end: a service or a volume is gone`);
+    const report = await this.run(run, held, checkpoint, { savesRoots: true }).catch((error: unknown) => {
+      run.note(`${problem}, and must end first`);
+      throw error;
+    });
+    run.note(report);
+    // A later rollback in this workflow needs a rescue of its own.
+    await held.workflow.save({ rescue: undefined, rescueDirectory: undefined });
   }
 
   /** What follows the restores. */

@@ -26,6 +26,8 @@ export interface Update {
   readonly scope: UpdateScope;
   readonly plan: ApplyPlan;
   readonly objects: readonly ApplyObject[];
+  /** See `ApplyRunPost.stopped`. */
+  readonly stopped: readonly string[];
   /** What the set had written. */
   readonly before: Checkpoint['written'];
 }
@@ -63,7 +65,7 @@ export class StackUpdates {
   async undo(run: Run, held: HeldSet<UpdateState>, { isRecovery }: { readonly isRecovery: boolean }): Promise<string | undefined> {
     const { open } = held.record.checkpoints;
     if (open?.phase !== 'taken' || open.snapshot !== held.workflow.state.snapshot) return undefined;
-    if (isRecovery && !isRecent(open.createdAt)) return undefined;
+    if (isRecovery && open.restoring === undefined && !isRecent(open.createdAt)) return undefined;
     return this.rollback.run(run, held, open, { savesRoots: isRecovery });
   }
 
@@ -74,9 +76,10 @@ export class StackUpdates {
     await run.steps.follow({ changes: plan.changes.slice(firstDeletionOf(plan)) }, run.made);
   }
 
-  /** Removes a checkpoint that was never completed, and ends a rollback that has restored everything. */
+  /** Removes a checkpoint that was never completed, and ends a rollback that has restored everything or begun with a host path. */
   async clearAway(run: Run, held: HeldSet): Promise<void> {
     const { open, last } = held.record.checkpoints;
+    if (open?.phase === 'taken' && open.restoring !== undefined) await this.rollback.resume(run, held as HeldSet<RescueState>, open);
     if (open?.phase === 'restored') await this.rollback.finish(run, held, open);
     if (open?.phase !== 'taking') return;
     await forAll(
@@ -106,11 +109,12 @@ export class StackUpdates {
   }
 
   /** @returns The names of the services that work. */
-  async takeCheckpoint(run: Run, held: HeldSet<UpdateState>, { scope, plan, objects, before }: Update): Promise<string[]> {
+  async takeCheckpoint(run: Run, held: HeldSet<UpdateState>, { scope, plan, objects, before, stopped }: Update): Promise<string[]> {
     await held.holdMembers();
     await this.close(run, held, { isOutdated: false });
     const services = await observe(run, servicesIn(this.store, held));
     const up = services.filter(isUp);
+    const stoppedByClient = services.filter((one) => stopped.includes(one.object.name) && !isUp(one) && one.object.state !== 'once');
     const checkpoint = {
       snapshot: snapshotName('before-update', run),
       createdAt: clock.timestamp(),
@@ -121,7 +125,8 @@ export class StackUpdates {
         objects.filter((one) => scope.changed.some((other) => objectUrl(other) === objectUrl(one))),
         plan,
       ),
-      running: up.map(({ object }) => object.name),
+      running: [...up, ...stoppedByClient].map(({ object }) => object.name),
+      stopped: stoppedByClient.map(({ object }) => object.name),
       written: before,
       revision: this.store.readNow((view) => latestRevisionOf(view, held.record.id)),
     };

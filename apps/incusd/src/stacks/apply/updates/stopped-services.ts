@@ -1,14 +1,20 @@
 /** Which services stop for a checkpoint, so that it has what they keep in memory (decision 100). */
 import { type ApplyObject, type ApplyPlan, bareObject } from '@incus/api/server/apply.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import { isHostDataDisk } from '@incus/api/server/stack.js';
 import { objectUrl } from '../../../projects/sets/object-names.js';
+import type { Service } from '../../../projects/sets/stack-services.js';
 
 /** `stop` or `freeze`. */
 export const CHECKPOINT_KEY = 'user.compose.checkpoint';
 
-const MEMORY_STORE = /\b((redis|redis-stack|valkey|keydb)-server|dragonfly|mosquitto)\b/;
+const MEMORY_STORE = /\b((redis|redis-stack|valkey|keydb)-server|dragonfly)\b/;
 /** It logs each write, or saves nothing and would come back empty. */
-const NEEDS_NO_STOP = /--appendonly\W+yes|--save[\s'"\\]*($|--)/;
+const NEEDS_NO_STOP = /--appendonly\W+yes|--(save|dbfilename)[\s='"\\]*($|--)/;
+const SAVE_POINT = /--save\W+\d/;
+/** It may turn saving off. */
+const SETTINGS_FILE = /\.conf\b|-server[\s'"]+[./]|--(include|flagfile)\b/;
 
 export function isStoppedBy({ prepare = [], changes }: ApplyPlan, { project, name }: InstanceRecord): boolean {
   const state = objectUrl({ ...bareObject('instance', name), project }, 'state');
@@ -17,11 +23,29 @@ export function isStoppedBy({ prepare = [], changes }: ApplyPlan, { project, nam
 }
 
 /** @param objects Those of the update, which may be the one that adds the key. */
-export function savesAtStop({ name, ephemeral, expandedConfig: config }: InstanceRecord, objects: readonly ApplyObject[]): boolean {
+export function savesAtStop(
+  { name, ephemeral, expandedConfig: config, expandedDevices }: InstanceRecord,
+  objects: readonly ApplyObject[],
+): boolean {
   const wanted = objects.find((one) => one.kind === 'instance' && one.name === name);
   if (ephemeral || wanted?.state === 'once') return false;
   const choice = wanted?.config[CHECKPOINT_KEY] ?? config[CHECKPOINT_KEY];
   if (choice === 'stop' || choice === 'freeze') return choice === 'stop';
-  const command = `${config['oci.entrypoint'] ?? ''} ${config['oci.command'] ?? ''}`;
-  return MEMORY_STORE.test(command) && !NEEDS_NO_STOP.test(command);
+  const command = `${config['oci.entrypoint'] ?? ''} ${config['oci.command'] ?? ''} ${config['environment.REDIS_ARGS'] ?? ''}`;
+  if (!MEMORY_STORE.test(command) || NEEDS_NO_STOP.test(command)) return false;
+  // With their default settings, the images of these programs save there.
+  const keepsData = Object.values(expandedDevices).some(
+    (disk) => disk['path'] === '/data' && !isTrue(disk['readonly']) && (Boolean(disk['pool']) || isHostDataDisk(disk)),
+  );
+  return SAVE_POINT.test(command) || (keepsData && !SETTINGS_FILE.test(command));
+}
+
+/** Adds those that restart with a store, such as users of its network namespace. @param running In the order of their starts. */
+export function withFollowers<One extends Service>(stores: readonly One[], running: readonly One[]): One[] {
+  const restarted: One[] = [];
+  for (const one of running) {
+    const follows = restarted.some(({ object }) => one.object.restarts_with.includes(object.name));
+    if (stores.includes(one) || (follows && !one.instance.ephemeral && one.object.state !== 'once')) restarted.push(one);
+  }
+  return restarted;
 }
