@@ -74,7 +74,8 @@ const WAYS: Record<Exclude<Method, BringsNoFiles | ForVmsOnly | BetweenMembers>,
   'snapshots.draft': async ({ bed, pool, source, target }) => {
     const draft = await bed.driver.snapshots.draft?.(pool, { pool, from: source }, never);
     if (draft === undefined) return [];
-    await bed.driver.volumes.copy(pool, target, { pool, from: source }, never).finally(() => draft.release());
+    await bed.driver.volumes.copy(pool, target, { pool, from: source }, never);
+    await draft.release();
     return [bed.pathOf(target)];
   },
   'volumes.replace': async ({ bed, pool, source, target }) => {
