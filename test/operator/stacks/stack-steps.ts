@@ -123,7 +123,7 @@ export const STACK_STEPS: Record<string, StackStepKind> = {
       return (
         isUp(state) && {
           ...applying(choice),
-          before: ['stack stop shop', `storage volume move ${home} ${away} --target ${state.member}`],
+          before: ['stack stop shop', `storage volume move ${home} ${away} --destination-target ${state.member}`],
           fails: /It would be empty/,
           after: [`storage volume move ${away} ${home} --target ${state.member}`],
           changes: { status: 'Stopped' },
