@@ -35,6 +35,8 @@ export async function boundedOutcome(
       if (bytes > COMMAND_OUTPUT_BYTES_MAX || isEnough(output())) kill();
     });
     return new Promise<void>((resolve) => {
+      // A quick command can end before its session is handed over.
+      if (stream.closed || stream.readableEnded) resolve();
       for (const event of ['end', 'close', 'error']) stream.on(event, () => resolve());
     });
   });
