@@ -13,6 +13,7 @@ import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage
 import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
+import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { LOCK_TIMEOUT_MS } from '../../core/changes/lock-wait.js';
 import { StoreOf } from '../../core/store.port.js';
 import { nested } from '../../storage/core/nested.js';
@@ -38,13 +39,13 @@ export class WriterHolds implements VolumeWriters {
   ) {}
 
   writersOf(volume: StorageVolumeRecord): Writers {
+    const isShared = this.store.readNow((view) => sharedDriverOf(view, volume.pool)) !== undefined;
     const attached = this.store
       .readNow((view) => attachmentsOf(view, volume))
-      .filter(({ instance }) => (volume.nodeId ?? instance.nodeId) === instance.nodeId)
       .filter(({ instance, device }) => !isTrue(instance.expandedDevices[device]?.['readonly']));
     return {
       here: inLockOrder(attached.map(({ instance }) => instance).filter((instance) => this.runsOrStarts(instance))),
-      areElsewhere: volume.nodeId === undefined && attached.some((one) => isOfRunning(one) && !this.runsOrStarts(one.instance)),
+      areElsewhere: isShared && attached.some((one) => isOfRunning(one) && !this.runsOrStarts(one.instance)),
     };
   }
 

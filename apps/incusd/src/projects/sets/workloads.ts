@@ -9,6 +9,7 @@ import { findAppliedSet } from '@incus/db/repositories/projects/applied-sets.rep
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { attachmentsOf } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { View } from '@incus/db/store/store.js';
+import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { servicesOf, stackSetOf } from './stack-services.js';
 
 /** A disk beside the root disk that outlasts a restart. */
@@ -59,7 +60,8 @@ export function workloadOf(view: View, first: InstanceRecord): Workload {
   for (const instance of instances.values())
     for (const mount of mountsOf(view, instance)) {
       const { volume } = mount;
-      const binds = volume?.nodeId !== undefined && volume.contentType !== 'iso' && !mounts.some((one) => one.volume?.id === volume.id);
+      const isLocal = volume !== undefined && sharedDriverOf(view, volume.pool) === undefined;
+      const binds = isLocal && volume.contentType !== 'iso' && !mounts.some((one) => one.volume?.id === volume.id);
       if (binds) for (const user of attachmentsOf(view, volume)) add(user.instance);
       mounts.push(mount);
     }

@@ -11,6 +11,7 @@ import { BACKUP_RULES } from '@incus/api/values/backup-keys.js';
 import { dependentsOf, ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
 import { type BucketRecord, listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { BUCKET_CREATED_AT } from '@incus/db/repositories/backups/backup-series.repository.js';
+import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 
 /** How a backup names what it holds. */
 export interface SubjectName {
@@ -56,7 +57,9 @@ export function volumeSubject(view: View, volume: StorageVolumeRecord): Subject 
   );
   const config = { ...Object.fromEntries(inherited), ...volume.config };
   // In a shared pool, only the member that runs its user sees all writes.
-  const nodeId = volume.nodeId ?? attachmentsOf(view, volume).find(isOfRunning)?.instance.nodeId;
+  const nodeId =
+    (sharedDriverOf(view, pool) === undefined ? undefined : attachmentsOf(view, volume).find(isOfRunning)?.instance.nodeId) ??
+    volume.nodeId;
   return { kind: 'volume', volume, id, type: 'custom', project, name, pool, config, createdAt, nodeId };
 }
 

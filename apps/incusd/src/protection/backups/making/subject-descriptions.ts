@@ -18,6 +18,7 @@ import { homeTag, labelsOf, pathTag } from '../core/backup-labels.js';
 import { findSubject, shownName, type Subject } from '../core/subjects.js';
 import { describeReferences } from '../../../instances/exports/export-references.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import type { HostSource, Member } from './set-plan.js';
 
 export interface Description {
@@ -69,7 +70,7 @@ export class SubjectDescriptions {
         subject === undefined ||
         shownName(subject) !== shownName(given) ||
         subject.pool !== given.pool ||
-        (subject.kind === 'volume' ? (subject.volume.nodeId ?? memberId) : subject.nodeId) !== memberId
+        (subject.nodeId !== memberId && (subject.kind === 'instance' || sharedDriverOf(view, subject.pool) === undefined))
       )
         throw conflict(`${shownName(given)} was deleted, renamed or moved during its backup`);
       const pool = this.mounts.usable(subject.pool);
