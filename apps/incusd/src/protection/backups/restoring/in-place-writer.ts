@@ -5,6 +5,8 @@ import { ApplySteps } from '@incus/client/apply-steps.js';
 import { faultFrom } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findAppliedSet, updateAppliedSet } from '@incus/db/repositories/projects/applied-sets.repository.js';
+import { addStackRevision } from '@incus/db/repositories/projects/stack-revisions.repository.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { OwnRequests } from '../../../core/http/own-requests.js';
 import { InstanceReplacement } from '../../../instances/in-place/instance-replacement.js';
@@ -12,6 +14,10 @@ import { VolumeReplacements } from '../../../storage/volume-exports/volume-repla
 import { type Caller, link } from '../../../core/access/caller.js';
 import { withTarget } from '../../../projects/sets/object-names.js';
 import { isUnanswered } from '../../../core/member/unanswered.js';
+import { readDefinition, type StackDefinition } from '../core/stack-definition.js';
+import { clock } from '../../../core/clock.js';
+import { stackSetOf } from '../../../projects/sets/stack-services.js';
+import { mayHandleFiles } from '../../../projects/sets/file-rights.js';
 import { BackupRestores } from './backup-restores.js';
 import type { InPlaceOrder, InPlacePlan } from './in-place-plan.js';
 import { fillStage } from './host-restores.js';
@@ -35,8 +41,9 @@ export class InPlaceWriter {
   }
 
   /** @param snapshot Keeps the present data under this name. */
-  async write(plan: InPlacePlan, { caller, found, work }: InPlaceOrder, snapshot: string | undefined): Promise<void> {
+  async write(plan: InPlacePlan, { caller, found, post, work }: InPlaceOrder, snapshot: string | undefined): Promise<void> {
     const [subject, ...services] = plan.instances;
+    const definition = post.stack ? await readDefinition(found, work.signal) : undefined;
     const client = this.requests.clientOf({ ...caller, signal: new AbortController().signal });
     await Undo.run(async (undo) => {
       for (const { swap, source } of plan.paths) await fillStage(swap, source, work);
@@ -58,6 +65,18 @@ export class InPlaceWriter {
       await this.instances.run(caller, service.instance.id, service, work.signal).catch((error: unknown) => {
         throw faultFrom(`The data is restored, but not instance ${quote(service.instance.name)}. Repeat the restore`, error);
       });
+    if (definition !== undefined && subject !== undefined) await this.restoreDefinition(caller, subject.instance, definition);
+  }
+
+  /** Otherwise the next `incus stack up` would start the newer version on the restored data. */
+  private restoreDefinition(caller: Caller, service: InstanceRecord, { written, source, author }: StackDefinition): Promise<void> {
+    const revision = { created_at: clock.timestamp(), author, restores: 0 };
+    return this.store.transaction(async (tx) => {
+      const set = findAppliedSet(tx, service.project, stackSetOf(tx, service) ?? '');
+      if (set === undefined) return;
+      updateAppliedSet(tx, { ...set, written: { ...set.written, ...written } });
+      addStackRevision(tx, set.id, { ...revision, source: mayHandleFiles(tx, caller, set.name) ? source : null });
+    });
   }
 
   private async replace(caller: Caller, { instances: [subject], volumes }: InPlacePlan, signal: AbortSignal): Promise<void> {

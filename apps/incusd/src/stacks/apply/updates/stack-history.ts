@@ -1,4 +1,5 @@
 /** Keeps the revisions of a stack in step with its changes. */
+import { isDeepStrictEqual } from 'node:util';
 import type { StackSource } from '@incus/api/server/stack-source.js';
 import { databaseBytesOf, databaseLimitOf } from '@incus/db/repositories/admission/project-rows.js';
 import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
@@ -56,11 +57,14 @@ export async function deleteSources(run: Run, held: HeldSet): Promise<void> {
 export async function restoreSource(run: Run, held: HeldSet, restores = 0): Promise<void> {
   const { id } = held.record;
   const at = clock.timestamp();
-  const latest = await held.workflow.transaction((tx) => {
+  const newer = await held.workflow.transaction((tx) => {
     const all = listStackRevisions(tx, id);
     const author = all.find(({ revision }) => revision === restores)?.author ?? '';
+    const latest = all[0]?.revision ?? 0;
+    // A failed update and its rollback add revisions, but change no file.
+    const hasChanged = latest > restores + 1 && !isDeepStrictEqual(findStackSource(tx, id, latest), findStackSource(tx, id, restores + 1));
     addStackRevision(tx, id, { created_at: at, author, restores, source: findStackSource(tx, id, restores) });
-    return all[0]?.revision ?? 0;
+    return hasChanged ? latest : undefined;
   });
-  if (latest > restores + 1) run.note(`Services that were added after the update stay, but only the files of revision ${latest} have them`);
+  if (newer !== undefined) run.note(`Services that were added after the update stay, but only the files of revision ${newer} have them`);
 }
