@@ -188,10 +188,12 @@ describeIf(FILES.length > 0, 'needs Compose files in INCUS_TEST_CORPUS')('publis
   test('failover', async () => {
     for (let first = 0; first < FILES.length; first += STACKS_PER_CLUSTER) {
       const cluster = await FakeCluster.start('stack-data', 3);
-      await failOver(FILES.slice(first, first + STACKS_PER_CLUSTER), cluster).finally(async () => {
+      try {
+        await failOver(FILES.slice(first, first + STACKS_PER_CLUSTER), cluster);
+      } finally {
         for (const index of [1, 2, 3]) await powerOff(cluster.member(index));
         await cluster.dispose();
-      });
+      }
     }
     expect(failuresOf('failover')).toEqual([]);
   });

@@ -82,9 +82,11 @@ function rename(choice: Choice): Step {
     command: `cluster rename ${member} renamed`,
     effect: ({ members }) => get(members, member),
     async followUp(then) {
-      await then
-        .expectFields(`/1.0/instances/${name}?project=${project}`, { location: 'renamed' })
-        .finally(() => then.run(`cluster rename renamed ${member}`));
+      try {
+        await then.expectFields(`/1.0/instances/${name}?project=${project}`, { location: 'renamed' });
+      } finally {
+        await then.run(`cluster rename renamed ${member}`);
+      }
     },
   };
 }

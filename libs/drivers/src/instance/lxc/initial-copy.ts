@@ -57,8 +57,12 @@ export async function copyInitialFiles(copy: InitialCopy): Promise<boolean> {
 /** Whether {@link copyInitialFiles} has nothing to do. It may run during that. */
 export async function isFilled(copy: InitialCopy): Promise<boolean> {
   const directory = await openCreating(copy.volume, copy.path, { ...copy.defaults, ...copy.chosen });
-  const names = await readdir(entryOf(directory, '.')).finally(() => directory.close());
-  return hasContent(names) && !names.includes(PARTIAL) && !names.includes(COMPLETE);
+  try {
+    const names = await readdir(entryOf(directory, '.'));
+    return hasContent(names) && !names.includes(PARTIAL) && !names.includes(COMPLETE);
+  } finally {
+    await directory.close();
+  }
 }
 
 const hasContent = (names: readonly string[]): boolean => names.some((name) => !NOT_CONTENT.has(name));

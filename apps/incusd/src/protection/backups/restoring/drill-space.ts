@@ -42,7 +42,7 @@ export class DrillSpace {
 
   private async require(pool: string, bytes: number): Promise<void> {
     const { driver, spec } = this.mounts.usable(pool);
-    const { total, used = 0 } = (await driver.pools.resources(spec)).space;
+    const { total, used } = (await driver.pools.resources(spec)).space;
     const needed = bytes + Math.min(total * RESERVE.share, RESERVE.bytesMax);
     if (total - used >= needed) return;
     const sizes = `${formatByteSizeIec(total - used, 1)} are free, and ${formatByteSizeIec(Math.ceil(needed), 1)} needed`;
