@@ -1,10 +1,10 @@
 /** What lies inside an instance, a volume or a bucket. The model keeps only the marker, so each step removes the rest again. */
 import assert from 'node:assert/strict';
 import { BLANK, type Instance, requireThat, UPLOAD, type Volume } from '../world.js';
-import { type Choice, inProject, type StepKind, UNINTERRUPTED } from './step.js';
+import { type Choice, inProject, onMember, type StepKind, UNINTERRUPTED } from './step.js';
 import { query } from '../query.js';
 import { aBucket, anInstance, aVolume, BUCKET, INSTANCE, type Target, VOLUME } from './targets.js';
-import { stopped } from '../relations.js';
+import { isInService } from '../relations.js';
 
 const upload = (url: string): string => `query -X POST ${url} --data-file ${UPLOAD}`;
 const hasFiles = ({ type }: Instance | Volume): boolean => type === 'container' || type === 'filesystem';
@@ -111,23 +111,31 @@ export const CONTENT_STEPS: Record<string, StepKind> = {
   },
   'write UEFI variables': {
     weight: 1,
-    route: `POST ${INSTANCE}/debug/repair`,
-    laterRoutes: [`PATCH ${INSTANCE}/nvram`, `PUT ${INSTANCE}/nvram/{guid}/{var}`, `DELETE ${INSTANCE}/nvram/{guid}/{var}`],
+    laterRoutes: [
+      `POST ${INSTANCE}/debug/repair`,
+      `PATCH ${INSTANCE}/nvram`,
+      `PUT ${INSTANCE}/nvram/{guid}/{var}`,
+      `DELETE ${INSTANCE}/nvram/{guid}/{var}`,
+    ],
     choose(choice) {
-      const { key, name, ...instance } = choice.instance(({ type }) => type === 'virtual-machine');
-      requireThat(choice.host.isReal && instance.type === 'virtual-machine', 'a real VM');
+      // A VM of its own, because the imported ones have a BIOS.
+      const name = 'uefi';
+      const instance = choice.instancePlace();
+      requireThat(choice.host.isReal, 'a real VM');
       const nvram = (verb: string, rest: string): string => `low-level nvram ${verb} ${name} ${rest} ${inProject(instance)}`;
       return {
-        command: `low-level repair ${name} rebuild-nvram ${inProject(instance)}`,
-        isAlone: true,
-        effect: (world) => stopped(world, key),
+        ...UNINTERRUPTED,
+        command: `create --empty --vm ${name} --storage ${instance.pool} -d root,size=16MiB ${onMember(instance)}`,
+        effect: (world) => requireThat(isInService(world, instance.member), 'a member in service'),
         async followUp(then) {
+          await then.run(`low-level repair ${name} rebuild-nvram ${inProject(instance)}`);
           for (const variables of [['BootNext'], ['BootNext', 'Timeout']]) {
             for (const one of variables) await then.run(nvram('set', `${one}=0100 --format=hex`));
             assert.equal(await then.run(nvram('get', 'BootNext --format=hex')), '0100');
             await then.run(nvram('unset', variables.join(' ')));
             await then.expectRefusal(nvram('get', 'BootNext'), /not found/i);
           }
+          await then.run(`delete ${name} ${inProject(instance)}`);
         },
       };
     },
