@@ -36,6 +36,14 @@ function restoreInPlace(choice: Choice): Step {
       }
       Object.assign(canStart ? get(world.instances, key) : stopped(world, key), { marker, note, disks, nics, dependents });
     },
+    // The model does not follow the renames of the volumes that a backup only names.
+    mayFail: (world) => ({
+      'a different instance has its block volume now':
+        Object.keys(chosen.disks).some((disk) => !(disk in volumes)) &&
+        Object.values(world.instances).some(
+          (other) => instanceKey(other) !== key && Object.values(other.disks).some((one) => world.volumes[one]?.type === 'block'),
+        ),
+    }),
   };
 }
 
