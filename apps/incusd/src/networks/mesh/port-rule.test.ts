@@ -160,7 +160,7 @@ test('a restricted project gets subnets from its grant only', async () => {
   expect(wider.error).toContain('is not allowed in project');
 });
 
-test('targets follow their NIC to a new address, and a new instance does not get that of a deleted one', async () => {
+test('targets follow their NIC to a new address, and only a restored instance gets that of a deleted one', async () => {
   const config = { ...SUBNETS, 'ipv4.dhcp.ranges': '10.9.0.10-10.9.0.10' };
   const url = '/1.0/networks/net0';
   await create(config);
@@ -174,6 +174,8 @@ test('targets follow their NIC to a new address, and a new instance does not get
   expect(await slice.ok('GET', `${url}/forwards/198.51.100.1`)).toMatchObject({ config: { target_address: '10.9.0.20' } });
   expect(await slice.ok('GET', `${url}/load-balancers/198.51.100.2`)).toMatchObject({ backends: [{ target_address: '10.9.0.20' }] });
   await slice.sql('DELETE FROM instances');
-  await add(2);
+  await slice.addInstance('new', { network: 'net0', hwaddr: macOf(2) }, { id: 2, config: { 'volatile.apply_template': 'create' } });
   expect(portOf(2)?.ipv4).toBeNull();
+  await slice.addInstance('restored', { network: 'net0', hwaddr: macOf(1) }, { id: 3 });
+  expect(portOf(3)?.ipv4).toBe('10.9.0.20');
 });
