@@ -73,7 +73,9 @@ export class TenantRound {
     const own = random.pick(this.present);
     const other = this.present.find((one) => one !== own) ?? own;
     const aimed = (): string => (random.chance(SHARES.foreign / 2) ? other : own).project;
-    const [kind, makeCall] = random.pick(WEIGHTED);
+    // Most steps need an instance.
+    const instances = await this.cluster.api(MEMBERS[0]).get<string[]>(`/1.0/instances?project=${own.project}`);
+    const [kind, makeCall] = random.pick(WEIGHTED.filter(([one]) => instances.length > 0 || one === 'create'));
     const call = makeCall({ random, project: aimed(), partner: aimed(), secret: own.secret, backups });
     const before = await this.contentsOf(other);
     const { error, operation, metadata } = await this.ask(own, call);
