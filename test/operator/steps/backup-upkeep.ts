@@ -5,7 +5,7 @@ import type { FollowUp } from '../follow-up.js';
 import { countsAsMounted, dependentsOf, isDependent, isInService, isMounted, stopped } from '../relations.js';
 import { get, instanceKey, isEmpty, REPOSITORY, requireThat, type SavedInstance, type Volume, volumeKey } from '../world.js';
 import { nameOfVolume, requireRepository, restorableVolumes, withRepository } from './backups.js';
-import { lacksProfile } from './exports.js';
+import { blockVolumeReason, lacksProfile } from './exports.js';
 import { type Choice, inProject, type Step, type StepKind, UNINTERRUPTED } from './step.js';
 
 const ROUTE = '/1.0/x-backup-repositories/{name}';
@@ -36,14 +36,7 @@ function restoreInPlace(choice: Choice): Step {
       }
       Object.assign(canStart ? get(world.instances, key) : stopped(world, key), { marker, note, disks, nics, dependents });
     },
-    // The model does not follow the renames of the volumes that a backup only names.
-    mayFail: (world) => ({
-      'a different instance has its block volume now':
-        Object.keys(chosen.disks).some((disk) => !(disk in volumes)) &&
-        Object.values(world.instances).some(
-          (other) => instanceKey(other) !== key && Object.values(other.disks).some((one) => world.volumes[one]?.type === 'block'),
-        ),
-    }),
+    mayFail: (world) => blockVolumeReason(world, chosen, key),
   };
 }
 

@@ -13,7 +13,17 @@ export const lacksProfile = (world: World, instance: Instance): boolean =>
 /** The instance that an export or backup becomes. */
 export const restored = (saved: Instance, place: Place): Instance => copyOf(saved, { ...place, profiles: profileNamesOf(saved) });
 
+/** The model does not follow the renames of the volumes that an export or backup only names. */
+export const blockVolumeReason = (world: World, { disks, dependents }: Instance, key: string): Reasons => ({
+  'a different instance has its block volume':
+    Object.keys(disks).some((disk) => !(disk in dependents)) &&
+    Object.values(world.instances).some(
+      (other) => instanceKey(other) !== key && Object.values(other.disks).some((one) => world.volumes[one]?.type === 'block'),
+    ),
+});
+
 export const reasonsAgainstRestore = (world: World, { instance, volumes }: SavedInstance, place: Place): Reasons => ({
+  ...blockVolumeReason(world, instance, instanceKey(place)),
   'a profile of the instance is gone': lacksProfile(world, instance),
   'an evacuated member takes no instance': !isInService(world, place.member),
   'an instance on a shared pool has no dependent volumes': place.pool === SHARED_POOL && !isEmpty(volumes),
