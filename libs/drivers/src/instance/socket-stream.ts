@@ -29,6 +29,8 @@ export function sendStream(source: Readable, socket: WebSocket, { marksEnd = tru
     source.once('end', finish);
     source.once('close', finish);
     source.once('error', finish);
+    // The empty output of a quick command can end before its session is handed over.
+    if (source.closed || source.readableEnded) finish();
     // A client that went away must not leave the source paused for ever: the command would never end.
     socket.once('close', () => {
       source.resume();
