@@ -38,7 +38,10 @@ function* members(now: Now): Steps {
 
 function* snapshots(now: Now): Steps {
   for (const instance of Object.values(now().world.instances))
-    for (const snapshot of Object.keys(instance.snapshots)) yield ['restore', restoreInstance(instance, snapshot)];
+    for (const snapshot of Object.keys(instance.snapshots)) {
+      const step = restoreInstance(instance, snapshot);
+      if (!Object.values(step.mayFail?.(now().world) ?? {}).includes(true)) yield ['restore', step];
+    }
   for (const volume of Object.values(now().world.volumes))
     if (!isDependent(now().world, volumeKey(volume)) && !countsAsMounted(now().world, volumeKey(volume)))
       for (const snapshot of Object.keys(volume.snapshots)) yield ['restore a volume', restoreVolume(volume, snapshot)];

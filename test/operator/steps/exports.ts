@@ -14,7 +14,7 @@ export const lacksProfile = (world: World, instance: Instance): boolean =>
 export const restored = (saved: Instance, place: Place): Instance => copyOf(saved, { ...place, profiles: profileNamesOf(saved) });
 
 /** The model does not follow the renames of the volumes that an export or backup only names. */
-export const blockVolumeReason = (world: World, { disks, dependents }: Instance, key: string): Reasons => ({
+export const blockVolumeReason = (world: World, { disks, dependents }: Pick<Instance, 'disks' | 'dependents'>, key: string): Reasons => ({
   'a different instance has its block volume':
     Object.keys(disks).some((disk) => !(disk in dependents)) &&
     Object.values(world.instances).some(

@@ -14,6 +14,7 @@ import {
   type World,
 } from '../world.js';
 import { inProject, onMember, type Step, type StepKind } from './step.js';
+import { blockVolumeReason } from './exports.js';
 
 const hasSnapshots = ({ snapshots }: Instance | Volume): boolean => !isEmpty(snapshots);
 
@@ -50,6 +51,7 @@ export function restoreInstance(place: Place, name: string): Step {
       if (isBroken(snapshot)) instance.status = 'Stopped';
     },
     mayFail: (world) => ({
+      ...blockVolumeReason(world, get(instanceIn(world).snapshots, name), instanceKey(instanceIn(world))),
       'it could not start again': instanceIn(world).status === 'Running' && isBroken(get(instanceIn(world).snapshots, name)),
     }),
   };
