@@ -34,7 +34,7 @@ export interface RecentProtection {
   readonly lacksServerBackup?: boolean;
 }
 
-/** Changes with each backup of the control plane, which ends the finding that there is none. */
+/** The IDs of the latest server backups. A new one triggers a listing, which clears the warning about a missing backup. */
 const serverBackupsOf = (view: View): string =>
   listBackupJobs(view)
     .flatMap(({ kind, backup }) => (kind === 'server' ? [backup] : []))

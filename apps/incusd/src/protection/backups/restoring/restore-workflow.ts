@@ -70,7 +70,7 @@ export class RestoreWorkflow {
       {
         name: 'replace',
         do: (workflow, request) => this.replace(workflow, request),
-        undo: (workflow) => this.settle(workflow),
+        undo: (workflow) => this.finishOrDiscard(workflow),
         isTemporary: true,
       },
     ],
@@ -125,7 +125,7 @@ export class RestoreWorkflow {
     await workflow.save({ hasEnded: true });
   }
 
-  private async settle(workflow: Restore): Promise<string | undefined> {
+  private async finishOrDiscard(workflow: Restore): Promise<string | undefined> {
     const { followers, hasEnded, stopped = [] } = workflow.state;
     if (followers === undefined) return undefined;
     const { id, generation, swaps, suffix, users, hasServices } = followers;

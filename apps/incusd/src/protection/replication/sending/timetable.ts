@@ -43,7 +43,9 @@ export class Timetable {
     for (const plan of plans) {
       const { instance, replicas } = plan;
       const isReady = (nodeId: number): boolean => !replicas.some((row) => row.nodeId === nodeId && row.state !== 'copy');
-      const [content, intervalMs, copies] = [contentOf(plan), updateIntervalMs(plan), completeCopies(plan)];
+      const content = contentOf(plan);
+      const intervalMs = updateIntervalMs(plan);
+      const copies = completeCopies(plan);
       for (const target of plan.targets.filter(({ id }) => isReady(id) && isReady(instance.nodeId))) {
         const [key, copy] = [`${instance.id}/${target.id}`, copies.find(({ nodeId }) => nodeId === target.id)];
         const ageMs = copy === undefined ? Infinity : Math.max(0, wallMs - Date.parse(copy.takenAt));
