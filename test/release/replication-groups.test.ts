@@ -107,6 +107,13 @@ test('the shared volume is copied once, and the status names a service that woul
   await expectWholeOn('m1', 'asked');
 });
 
+test('the copies of the services are of one instant', async () => {
+  for (const name of ['db', 'job', 'web']) await pair.untilCurrent(name);
+  ok('replication sync job');
+  const instants = `SELECT 'count ' || COUNT(DISTINCT taken_at) || ' of ' || COUNT(taken_at) FROM replicas WHERE mark != ''`;
+  await until(() => pair.ok('admin', 'sql', 'global', instants).includes('count 1 of 3'), 10_000, 'one instant');
+});
+
 test('healing takes the stack, and what the copy lacked becomes a snapshot', async () => {
   for (const name of ['db', 'job', 'web']) await pair.untilCurrent(name);
   mark('healed');

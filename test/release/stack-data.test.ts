@@ -9,6 +9,7 @@ import { basename, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import { messageOf } from '@incus/base/fault.js';
 import type { Stack } from '@incus/api/server/stack.js';
+import type { InstanceReplication } from '@incus/api/instances/replication.js';
 import { ask, CorpusStack, type WritableMount } from '../fixtures/corpus-stack.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
@@ -102,7 +103,12 @@ async function restore(stack: CorpusStack, server: TestDaemon, empty: TestDaemon
 async function replicate(stack: CorpusStack, home: TestDaemon): Promise<string[]> {
   const config = { 'replication.members': 'm1,m2', 'replication.interval': '1h' };
   for (const name of stack.instances) await ask(home, 'PATCH', `/1.0/instances/${name}`, { config });
-  for (const name of stack.instances) ok(home, `replication sync ${name}`);
+  const areCopied = async (): Promise<boolean> => {
+    const all = await ask<InstanceReplication[]>(home, 'GET', '/1.0/x-replication');
+    const copies = all.filter(({ name }) => stack.instances.includes(name)).flatMap((one) => one.copies);
+    return copies.every(({ status }) => status === 'current') && new Set(copies.map(({ taken_at }) => taken_at)).size === 1;
+  };
+  await until(areCopied, 120_000, 'copies of one instant', SLOW_POLL_MS);
   return (await stack.protection(home)).flatMap(({ failover }) => (failover.status === 'automatic' ? [] : [failover.reason]));
 }
 
@@ -112,7 +118,7 @@ async function judgeFailover(stack: CorpusStack, other: TestDaemon, obstacles: r
     return services.filter(({ location, status }) => location === 'm2' && status === 'Running').length;
   };
   if (obstacles.length > 0) return `${(await moved()) === 0 ? 'named' : 'FAILED: it has moved despite'}: ${obstacles[0]}`;
-  await until(async () => (await moved()) === stack.instances.length, 30_000, 'all services to run on m2', SLOW_POLL_MS);
+  await until(async () => (await moved()) === stack.instances.length, 180_000, 'all services to run on m2', SLOW_POLL_MS);
   return verdictOf(await stack.withoutMarker(other, 'before'), []);
 }
 

@@ -34,6 +34,7 @@ import { EvacuationModule } from '../../cluster/evacuation/evacuation.module.js'
 import { InstanceSteps } from '../../cluster/evacuation/instance-steps.service.js';
 import { GroupMoves } from './moving/group-moves.js';
 import { GroupStop } from './moving/group-stop.js';
+import { GuestPauses } from './sending/guest-pauses.js';
 
 @Module({
   imports: [EvacuationModule, InstancesModule, OperationsModule],
@@ -64,6 +65,7 @@ import { GroupStop } from './moving/group-stop.js';
     ReplicationService,
     CopySender,
     CopyUpdates,
+    GuestPauses,
     GuestViews,
     ReplicaRows,
     ReplicationScheduler,

@@ -13,9 +13,11 @@ import type { Operation } from '../../core/operations/operation.js';
 import { OperationsService } from '../../core/operations/operations.service.js';
 import { StoreOf } from '../../core/store.port.js';
 import { progressOn } from '../../storage/migration/transfer-progress.js';
+import { groupOf } from '../../projects/sets/workload-groups.js';
 import { planOn } from './core/own-plan.js';
 import { describeAll, describeReplication } from './core/replication-status.js';
 import { CopyUpdates } from './sending/copy-updates.js';
+import { hasCopyOn, inRounds } from './sending/round.js';
 
 /** `/1.0/x-replication`, except the failover, which belongs to healing. */
 @Injectable()
@@ -39,7 +41,7 @@ export class ReplicationService {
     return this.store.read((view) => describeReplication(view, getInstance(view, caller.project, name), clock.nowMs()));
   }
 
-  /** Updates all copies that hold one of its volumes. One that fails does not keep the others from it. */
+  /** Updates all copies that hold one of its volumes, with those of their group. One that fails does not keep the others from it. */
   async sync(caller: Caller, name: string): Promise<Operation> {
     const plan = await this.store.read((view) => planOn(view, getInstance(view, caller.project, name).id, this.thisMember.id));
     const { instance, targets, unknown } = plan;
@@ -52,15 +54,23 @@ export class ReplicationService {
       resources: resourcesOf(instance),
       run: async (operation, signal) => {
         const failures: string[] = [];
+        const options = { signal, onProgress: progressOn(operation, instance.name) };
         for (const target of targets)
-          for (const id of carriers)
-            await this.updates
-              .update(id, target, { signal, onProgress: progressOn(operation, instance.name) })
-              .catch(
-                (error: unknown) => void failures.push(`The copy on ${quote(target.name)} was not updated: ${publicMessageOf(error)}`),
-              );
+          for (const ids of this.roundsOf(instance.id, [...carriers], target.id))
+            for (const [id, error] of await this.updates.updateTogether(ids, target, options))
+              if (carriers.has(id)) failures.push(`The copy on ${quote(target.name)} was not updated: ${publicMessageOf(error)}`);
         if (failures.length > 0) throw new Fault('internal', failures.join('\n'));
       },
     });
+  }
+
+  private roundsOf(id: number, wanted: readonly number[], targetId: number): number[][] {
+    const rounds = this.store.readNow((view) => {
+      const group = groupOf(view, planOn(view, id, this.thisMember.id).instance);
+      const plans = group.map((one) => planOn(view, one.id, one.nodeId)).filter((plan) => hasCopyOn(plan, targetId));
+      return inRounds(view, plans).map((round) => round.map(({ instance }) => instance.id));
+    });
+    const first = wanted.filter((one) => !rounds.flat().includes(one));
+    return [...first.map((one) => [one]), ...rounds.filter((round) => round.some((one) => wanted.includes(one)))];
   }
 }

@@ -100,6 +100,8 @@ export class CopyPlanner {
     return {
       text: `Copy ${quote(instance.name)} now`,
       make: async (requests, signal) => {
+        // The schedule may have been faster, and a further update would pause its whole group.
+        if (this.isCurrent(instance, best)) return;
         try {
           await unlessAborted(signal, requests.send('POST', link(instance.project, 'x-replication', instance.name, 'sync')));
         } catch (error) {

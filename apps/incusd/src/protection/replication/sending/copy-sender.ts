@@ -15,6 +15,7 @@ import { ReplicaSweeper } from '../core/replica-sweeper.js';
 import { newMark, VolumeTrees } from '../core/volume-trees.js';
 import { GuestViews } from './guest-views.js';
 import { VolumeUpdate } from './volume-update.js';
+import type { Round } from './round.js';
 
 export interface SendOptions extends LinkOptions {
   /** Called when everything that can be sent in advance has been sent. A move stops the instance here. */
@@ -24,6 +25,7 @@ export interface SendOptions extends LinkOptions {
 }
 
 interface Committing {
+  readonly round: Round;
   readonly aroundCommit: (commit: () => Promise<void>) => Promise<void>;
 }
 
@@ -67,7 +69,10 @@ export class CopySender {
         }
         try {
           const takenAt = await this.sendAll(plan, updates, { link, mark }, options);
-          await options.aroundCommit(() => link.commit(takenAt));
+          await options.aroundCommit(async () => {
+            await options.round.sent.join(instance.id);
+            await link.commit(takenAt);
+          });
         } catch (error) {
           // A volume that is moved or renamed during its transfer vanishes from under rsync.
           if (!options.signal.aborted) this.current(plan);
@@ -101,7 +106,7 @@ export class CopySender {
     plan: ReplicationPlan,
     updates: readonly VolumeUpdate[],
     { link, mark }: { readonly link: ReplicaLink; readonly mark: string },
-    { beforeInstant }: SendOptions,
+    { beforeInstant, round }: SendOptions & Committing,
   ): Promise<string> {
     const now = (): ReplicationPlan => this.current(plan);
     const sendSnapshots = async (which: readonly VolumeUpdate[]): Promise<void> => {
@@ -110,7 +115,7 @@ export class CopySender {
     for (const update of updates) await update.before();
     await sendSnapshots(updates.filter(({ hasBase }) => hasBase));
     await beforeInstant?.();
-    const takenAt = await this.views.send({ plan, updates, link, mark, confirm: now });
+    const takenAt = await this.views.send({ plan, updates, link, mark, round, confirm: now });
     await sendSnapshots(updates);
     return takenAt;
   }

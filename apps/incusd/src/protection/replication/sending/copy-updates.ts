@@ -2,10 +2,16 @@ import { Inject, Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import { GuestLeases } from '../core/guest-leases.js';
 import { ReplicaErrors } from '../core/replica-errors.js';
+import { StoreOf } from '../../../core/store.port.js';
+import { disksOf, unlessStalled } from '../../../core/stalls.js';
 import { CopySender, type SendOptions } from './copy-sender.js';
 import { ReplicaRows } from './replica-rows.js';
+import { Round } from './round.js';
+import { GuestPauses } from './guest-pauses.js';
 
 /** Runs one update. @returns The mark of the new copy. */
 export type Update = (options: SendOptions) => Promise<string>;
@@ -16,6 +22,8 @@ export class CopyUpdates {
   private readonly locks = new Locks();
 
   constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(GuestPauses) private readonly pauses: GuestPauses,
     @Inject(ReplicaRows) private readonly rows: ReplicaRows,
     @Inject(CopySender) private readonly sender: CopySender,
     @Inject(ReplicaErrors) private readonly errors: ReplicaErrors,
@@ -25,6 +33,27 @@ export class CopyUpdates {
   /** @returns The mark of the new copy. */
   update(instanceId: number, target: NodeRecord, options: SendOptions): Promise<string> {
     return this.locks.run(`${instanceId}/${target.id}`, () => this.send(instanceId, target, options));
+  }
+
+  /** Updates copies of one group at one instant. One that fails or stalls does not stop the others. @returns The errors, by instance */
+  async updateTogether(ids: readonly number[], target: NodeRecord, options: SendOptions): Promise<Map<number, unknown>> {
+    // A move takes its locks one by one, and could wait for the round that waits for it.
+    const parties = ids.filter((id) => !this.rows.moveTargets.has(id));
+    const round = new Round(parties, this.pauses);
+    const errors = new Map<number, unknown>();
+    const update = async (id: number): Promise<void> => {
+      const send = (): Promise<string> => this.send(id, target, options, parties.includes(id) ? round : undefined);
+      try {
+        const disks = disksOf(this.store.readNow((view) => findInstanceById(view, id))).filter(({ pool }) => pool);
+        // All locks are asked for before the first wait, so two rounds get them in the same order.
+        await unlessStalled(disks, () => this.locks.run(`${id}/${target.id}`, send));
+      } catch (error) {
+        errors.set(id, error);
+      }
+      round.leave(id);
+    };
+    await Promise.all(ids.map(update));
+    return errors;
   }
 
   /** During `work` the target keeps a copy, whatever the configuration says, and no other update of that copy runs. */
@@ -41,7 +70,12 @@ export class CopyUpdates {
     }
   }
 
-  private async send(instanceId: number, target: NodeRecord, options: SendOptions): Promise<string> {
+  private async send(
+    instanceId: number,
+    target: NodeRecord,
+    options: SendOptions,
+    round = new Round([instanceId], this.pauses),
+  ): Promise<string> {
     const plan = await this.rows.align(instanceId);
     const row = plan.replicas.find(({ nodeId }) => nodeId === target.id);
     if (row === undefined) throw conflict(`Cluster member "${target.name}" no longer keeps a copy of the instance`);
@@ -50,8 +84,13 @@ export class CopyUpdates {
         `Cluster member "${target.name}" still has the volumes from when the instance was there${row.error ? `: ${row.error}` : ''}`,
       );
     try {
-      return await this.sender.send(plan, target, { ...options, aroundCommit: (commit) => this.leases.forCommit(instanceId, commit) });
+      return await this.sender.send(plan, target, {
+        ...options,
+        round,
+        aroundCommit: (commit) => this.leases.forCommit(instanceId, commit),
+      });
     } catch (error) {
+      round.leave(instanceId);
       if (!options.signal.aborted) await this.errors.record(row.id, error);
       throw error;
     }

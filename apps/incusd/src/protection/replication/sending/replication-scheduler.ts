@@ -3,18 +3,17 @@ import { messageOf } from '@incus/base/fault.js';
 import { planReplication, replicatedInstances } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
-import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import { clock } from '../../../core/clock.js';
 import { Log } from '../../../core/log.js';
 import { Loop } from '../../../core/loop.js';
 import { type Peers, PeersOf } from '../../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { StoreOf } from '../../../core/store.port.js';
-import { disksOf, unlessStalled } from '../../../core/stalls.js';
 import { CopyUpdates } from './copy-updates.js';
-import { isPauseTooLong } from './guest-views.js';
+import { isPauseTooLong } from './guest-pauses.js';
 import { ReplicaRows, rowChanges } from './replica-rows.js';
-import { type Job, Timetable } from './timetable.js';
+import { type Batch, type Job, type Outcome, Timetable } from './timetable.js';
+import { inRounds } from './round.js';
 
 /** Changes of the database are collected for so long. */
 const COLLECT_MS = 500;
@@ -75,7 +74,8 @@ export class ReplicationScheduler {
     const plans = isClustered
       ? this.store.readNow((view) => replicatedInstances(view, id).map((one) => planReplication(view, one, isSharedPool)))
       : [];
-    this.timetable.follow(plans, performance.now(), clock.nowMs());
+    const groups = this.store.readNow((view) => inRounds(view, plans));
+    this.timetable.follow(groups, performance.now(), clock.nowMs());
     // An update creates the rows that it needs. Only a copy that is no longer wanted needs more.
     const retiring = plans.filter((plan) => rowChanges(plan, this.rows.moveTargets.get(plan.instance.id)).unwanted.length > 0);
     const ids = retiring.map(({ instance }) => instance.id).filter((one) => !this.aligning.has(one));
@@ -98,25 +98,25 @@ export class ReplicationScheduler {
   private beginDue(): void {
     clearTimeout(this.jobTimer);
     if (this.stopped.signal.aborted) return;
-    for (const job of this.timetable.begin(performance.now())) this.track(this.run(job));
+    for (const batch of this.timetable.begin(performance.now())) this.track(this.run(batch));
     const { nextMs } = this.timetable;
     if (nextMs !== Infinity) this.jobTimer = clock.after(Math.max(1, nextMs - performance.now()), () => this.beginDue());
   }
 
-  private async run(job: Job): Promise<void> {
+  private async run(batch: Batch): Promise<void> {
     const begunMs = performance.now();
-    const disks = disksOf(this.store.readNow((view) => findInstanceById(view, job.instanceId))).filter(({ pool }) => pool);
-    const update = () => this.updates.update(job.instanceId, job.target, { signal: this.stopped.signal });
-    const outcome = await unlessStalled(disks, update).then(
-      () => 'done' as const,
-      (error: unknown) => {
-        // The error of a transfer is in its row. Others, such as a lost quorum, pass by themselves.
-        this.log.debug({ reason: messageOf(error), instance: job.instanceId, member: job.target.name }, 'update of a copy failed');
-        if (isPauseTooLong(error)) return 'slow';
-        return this.peers.isReachable(job.target) ? 'failed' : 'unreachable';
-      },
-    );
-    this.timetable.finish(job, outcome, begunMs, performance.now());
+    const [{ target }] = batch;
+    const ids = batch.map(({ instanceId }) => instanceId);
+    const errors = await this.updates.updateTogether(ids, target, { signal: this.stopped.signal });
+    // The error of a transfer is in its row. Others, such as a lost quorum, pass by themselves.
+    for (const [instance, error] of errors)
+      this.log.debug({ reason: messageOf(error), instance, member: target.name }, 'update of a copy failed');
+    const outcomeOf = ({ instanceId }: Job): Outcome => {
+      if (!errors.has(instanceId)) return 'done';
+      if (isPauseTooLong(errors.get(instanceId))) return 'slow';
+      return this.peers.isReachable(target) ? 'failed' : 'unreachable';
+    };
+    this.timetable.finish(batch, outcomeOf, begunMs, performance.now());
     this.beginDue();
   }
 

@@ -15,15 +15,24 @@ export interface Job {
   readonly instanceId: number;
   project: string;
   target: NodeRecord;
+  /** The instances whose copies are of one instant, with this one. */
+  group: readonly number[];
   intervalMs: number;
   /** What the last update began with. A change of it is sent at once. */
   content: string;
   isFirst: boolean;
   isRunning: boolean;
   failures: number;
+  /** Its last pause was too long, so the others do not take it along. */
+  isSlow: boolean;
   /** On the clock of the caller. */
   dueMs: number;
 }
+
+/** Jobs of one group and one target that run together. */
+export type Batch = readonly [Job, ...Job[]];
+
+export type Outcome = 'done' | 'failed' | 'slow' | 'unreachable';
 
 const contentOf = (plan: ReplicationPlan): string =>
   JSON.stringify([
@@ -35,12 +44,14 @@ const contentOf = (plan: ReplicationPlan): string =>
 /** Decides which copies are updated when. It does no I/O. */
 export class Timetable {
   private jobs = new Map<string, Job>();
+  /** The first job of each batch, which takes its slot. */
   private readonly running = new Set<Job>();
 
-  /** @param plans Of all replicated instances of this member. @param wallMs The time of day at `nowMs`. */
-  follow(plans: readonly ReplicationPlan[], nowMs: number, wallMs: number): void {
+  /** @param groups Of all replicated instances of this member. @param wallMs The time of day at `nowMs`. */
+  follow(groups: readonly (readonly ReplicationPlan[])[], nowMs: number, wallMs: number): void {
     const jobs = new Map<string, Job>();
-    for (const plan of plans) {
+    const grouped = groups.flatMap((plans) => plans.map((plan) => ({ plan, group: plans.map(({ instance }) => instance.id) })));
+    for (const { plan, group } of grouped) {
       const { instance, replicas } = plan;
       const isReady = (nodeId: number): boolean => !replicas.some((row) => row.nodeId === nodeId && row.state !== 'copy');
       const content = contentOf(plan);
@@ -55,36 +66,54 @@ export class Timetable {
           instanceId: instance.id,
           project,
           target,
+          group,
           intervalMs,
           content,
           isFirst: true,
           isRunning: false,
           failures: 0,
+          isSlow: false,
           dueMs,
         };
         const job = this.jobs.get(key) ?? fresh;
         if (job.content !== content) job.dueMs = nowMs;
-        jobs.set(key, Object.assign(job, { project, target, intervalMs, content, isFirst: copy === undefined }));
+        jobs.set(key, Object.assign(job, { project, target, group, intervalMs, content, isFirst: copy === undefined }));
       }
     }
     this.jobs = jobs;
   }
 
   /** The jobs to begin now, the most overdue first. They count as running until {@link finish}. */
-  begin(nowMs: number): Job[] {
+  begin(nowMs: number): Batch[] {
     const due = [...this.jobs.values()].filter(({ isRunning, dueMs }) => !isRunning && dueMs <= nowMs).sort((a, b) => a.dueMs - b.dueMs);
-    return due.filter((job) => {
-      if (!this.hasRoomFor(job)) return false;
-      this.running.add(Object.assign(job, { isRunning: true, dueMs: Infinity }));
-      return true;
+    return due.flatMap((job) => {
+      if (!this.mayBegin(job)) return [];
+      const batch: Batch = [job, ...this.partnersOf(job)];
+      for (const one of batch) Object.assign(one, { isRunning: true, dueMs: Infinity });
+      this.running.add(job);
+      return [batch];
     });
   }
 
+  finish(batch: Batch, outcomeOf: (job: Job) => Outcome, begunMs: number, nowMs: number): void {
+    for (const job of batch) this.reschedule(job, outcomeOf(job), begunMs, nowMs);
+    // After the last first copy of a group, one more update gives all of them one instant.
+    const [job] = batch;
+    const isFilling = this.othersOf(job).some(({ isFirst, failures }) => isFirst && failures === 0);
+    if (outcomeOf(job) === 'done' && !isFilling && this.partnersOf(job).some((one) => !batch.includes(one))) job.dueMs = nowMs;
+  }
+
+  /** When {@link begin} has something to do, unless a job finishes before. */
+  get nextMs(): number {
+    return [...this.jobs.values()].reduce((min, job) => (job.dueMs < min && this.mayBegin(job) ? job.dueMs : min), Infinity);
+  }
+
   /** The next update begins so early that it ends before the copy is older than the interval. */
-  finish(job: Job, outcome: 'done' | 'failed' | 'slow' | 'unreachable', begunMs: number, nowMs: number): void {
+  private reschedule(job: Job, outcome: Outcome, begunMs: number, nowMs: number): void {
     this.running.delete(job);
     job.isRunning = false;
     job.failures = outcome === 'failed' || outcome === 'slow' ? job.failures + 1 : 0;
+    job.isSlow = outcome === 'slow';
     job.isFirst &&= outcome !== 'done';
     const retryMs =
       outcome === 'slow'
@@ -95,12 +124,17 @@ export class Timetable {
     job.dueMs = Math.min(job.dueMs, nextMs);
   }
 
-  /** When {@link begin} has something to do, unless a job finishes before. */
-  get nextMs(): number {
-    return [...this.jobs.values()].reduce(
-      (min, job) => (!job.isRunning && this.hasRoomFor(job) ? Math.min(min, job.dueMs) : min),
-      Infinity,
-    );
+  private othersOf({ instanceId, group, target }: Job): Job[] {
+    return group.filter((id) => id !== instanceId).flatMap((id) => this.jobs.get(`${id}/${target.id}`) ?? []);
+  }
+
+  private partnersOf(job: Job): Job[] {
+    const runsAlone = ({ isFirst, isSlow }: Job): boolean => isFirst || isSlow;
+    return runsAlone(job) ? [] : this.othersOf(job).filter((one) => !runsAlone(one));
+  }
+
+  private mayBegin(job: Job): boolean {
+    return !job.isRunning && !this.partnersOf(job).some(({ isRunning }) => isRunning) && this.hasRoomFor(job);
   }
 
   private hasRoomFor({ project, isFirst }: Job): boolean {

@@ -1,0 +1,101 @@
+import { Inject, Injectable } from '@nestjs/common';
+import { Fault, messageOf } from '@incus/base/fault.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Store } from '@incus/db/store/store.js';
+import { ChangeRunner } from '../../../core/changes/change-runner.js';
+import { clock } from '../../../core/clock.js';
+import { StoreOf } from '../../../core/store.port.js';
+import { InstanceRuntime } from '../../../instances/core/instance-runtime.js';
+import { SpecBuilder } from '../../../instances/spec/spec-builder.js';
+import { barrierOf, Meeting } from './meeting.js';
+
+export const PAUSE_MS_MAX = 30_000;
+export const TOO_LONG = `The changed files of the instance cannot be sent within a pause of ${PAUSE_MS_MAX / 1000} s. Move its volumes to a zfs, btrfs or thin lvm pool`;
+
+export const isPauseTooLong = (error: unknown): boolean => messageOf(error) === TOO_LONG;
+
+/** The part of an update during which no guest may write to its volumes. */
+export interface Capture {
+  readonly writers: readonly number[];
+  /** The writer whose lock the caller has. */
+  readonly locked: number | undefined;
+  /** By itself it needs no freeze. */
+  readonly isAtomic: boolean;
+  readonly run: () => Promise<void>;
+}
+
+/** Waits until the writers of a capture run again. @returns The instant */
+export type Instants = (capture: Capture) => Promise<string>;
+
+@Injectable()
+export class GuestPauses {
+  constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(ChangeRunner) private readonly changes: ChangeRunner,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+  ) {}
+
+  /** Freezes all writers, and resumes each as soon as its own volumes are captured. One that is busy fails only its own captures. */
+  take(captures: readonly Capture[]): Instants {
+    const writers = [...new Set(captures.flatMap((capture) => capture.writers))];
+    const needsFreeze = captures.length > 1 || captures.some(({ isAtomic }) => !isAtomic);
+    const failures = new Map<Capture, unknown>();
+    const capturesOf = (id: number): Capture[] => captures.filter((one) => one.writers.includes(id) && !failures.has(one));
+    const allLocked = barrierOf(writers);
+    let takenAt = '';
+    const allFrozen = new Meeting<void, Map<Capture, Promise<unknown>>>(writers, () => {
+      takenAt = clock.timestamp();
+      const left = captures.filter((one) => !failures.has(one));
+      return new Map(left.map((one) => [one, one.run().catch((error: unknown) => failures.set(one, error))]));
+    });
+    const untilCaptured = async (id: number): Promise<void> => {
+      for (const [capture, run] of await allFrozen.join(id)) if (capture.writers.includes(id)) await run;
+    };
+    const pause = async (id: number): Promise<void> => {
+      await allLocked.join(id);
+      if (capturesOf(id).length > 0) await (needsFreeze ? this.frozen(id, () => untilCaptured(id)) : untilCaptured(id));
+    };
+    const hold = async (id: number): Promise<void> => {
+      try {
+        // The wait is limited, so a change that takes the locks in a different order cannot deadlock with this.
+        await (captures.some(({ locked }) => locked === id) ? pause(id) : this.runtime.exclusiveSoon(id, 'snapshot', () => pause(id)));
+      } catch (error) {
+        for (const capture of capturesOf(id)) failures.set(capture, error);
+      }
+      allLocked.leave(id);
+      allFrozen.leave(id);
+    };
+    const holds = new Map(writers.map((id) => [id, hold(id)]));
+    return async (capture) => {
+      for (const id of capture.writers) await holds.get(id);
+      if (failures.has(capture)) throw failures.get(capture);
+      return takenAt;
+    };
+  }
+
+  /** Unlike a freeze on request, this shows neither in the status nor as an event: it happens all the time. */
+  private async frozen(id: number, work: () => Promise<void>): Promise<void> {
+    const instance = this.store.readNow((view) => findInstanceById(view, id));
+    if (instance === undefined || !this.runtime.isRunning(id) || this.runtime.isFrozen(id)) return work();
+    const driver = this.runtime.driver(instance.type);
+    const spec = this.specs.known(instance);
+    // After a crash, the next daemon resumes the guest.
+    const record = { kind: 'instance-freeze', volume: this.specs.volumeOf(instance) } as const;
+    await this.changes.begin(record);
+    try {
+      await driver.freeze(spec, { isBrief: true });
+      await work();
+      if (spec.type === 'container' && this.runtime.isRunning(id) && !(await driver.isFrozen(spec)))
+        throw new Fault('internal', 'The instance was resumed during the update');
+    } finally {
+      await this.changes.end(record, async () => {
+        if (!this.runtime.isRunning(id)) return;
+        await driver.unfreeze(spec).catch((error: unknown) => {
+          this.runtime.setFrozen(id, true);
+          throw error;
+        });
+      });
+    }
+  }
+}

@@ -1,0 +1,41 @@
+import { completeCopies, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
+import type { View } from '@incus/db/store/store.js';
+import { groupOf, idsOf, inGroups } from '../../../projects/sets/workload-groups.js';
+import type { Capture, GuestPauses, Instants } from './guest-pauses.js';
+import { barrierOf, Meeting } from './meeting.js';
+
+/** Each party has a connection and processes on both members. */
+const PARTIES_MAX = 32;
+
+/** The updates of a group's copies on one member, by instance. They wait for each other, so that all copies are of one instant. */
+export class Round {
+  /** All that can be sent in advance has been sent. */
+  readonly prepared: Meeting<void, void>;
+  readonly instant: Meeting<Capture, Instants>;
+  /** Only the commits are left, which the receiver finishes without the sender. */
+  readonly sent: Meeting<void, void>;
+
+  constructor(ids: readonly number[], pauses: GuestPauses) {
+    this.prepared = barrierOf(ids);
+    this.instant = new Meeting(ids, (captures) => pauses.take(captures));
+    this.sent = barrierOf(ids);
+  }
+
+  leave(id: number): void {
+    for (const meeting of [this.prepared, this.instant, this.sent]) meeting.leave(id);
+  }
+}
+
+/** QEMU chooses the instant of a disk. */
+const hasOnlyFiles = ({ volumes }: ReplicationPlan): boolean => volumes.every(({ contentType }) => contentType === 'filesystem');
+
+/** Puts each plan with those whose updates it can wait for. */
+export function inRounds(view: View, plans: readonly ReplicationPlan[]): ReplicationPlan[][] {
+  const groups = inGroups(plans.filter(hasOnlyFiles), ({ instance }) => idsOf(groupOf(view, instance)));
+  const alone = [...plans.filter((plan) => !hasOnlyFiles(plan)), ...groups.filter((group) => group.length > PARTIES_MAX).flat()];
+  return [...groups.filter((group) => group.length <= PARTIES_MAX), ...alone.map((plan) => [plan])];
+}
+
+/** A first copy can take hours, so no other update waits for it. */
+export const hasCopyOn = (plan: ReplicationPlan, nodeId: number): boolean =>
+  plan.targets.some(({ id }) => id === nodeId) && completeCopies(plan).some((copy) => copy.nodeId === nodeId);
