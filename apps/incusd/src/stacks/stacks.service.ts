@@ -85,7 +85,9 @@ export class StacksService {
       if (this.store.readNow((view) => mayHandleFiles(view, { ...caller, project }, set))) sets.set(qualified, []);
     }
     const client = this.requests.clientOf(caller);
-    const states: States = async ({ object }) => {
+    const lost = new Set(this.peers.others().flatMap((node) => (this.peers.isReachable(node) ? [] : node.id)));
+    const states: States = async ({ object, instance }) => {
+      if (lost.has(instance.nodeId)) return undefined;
       const [answer] = await Promise.allSettled([
         client.get<InstanceState>(objectUrl(object, 'state'), { signal: AbortSignal.timeout(STATE_MS) }),
       ]);
