@@ -18,7 +18,7 @@ import { objectUrl } from '../../../projects/sets/object-names.js';
 import { mayRequest } from '../../../projects/sets/request-rights.js';
 import { volumesOfStack } from '../../../projects/sets/moved-volumes.js';
 
-const DEVICE = 'image-volume-';
+export const IMAGE_VOLUME_DEVICE = 'image-volume-';
 
 /** The digest tells `/a-b` from `/a/b`. */
 const nameOfPath = (path: string): string =>
@@ -71,7 +71,7 @@ export class ImageVolumes {
   ): Promise<DevicesMap> {
     const stored = this.store.readNow((view) => findInstance(view, wanted.project, wanted.name));
     const declared = await this.declaredPaths(caller, wanted, stored, pulled?.get(objectUrl(wanted)));
-    const had = devicesOfType(stored?.devices ?? {}, 'disk').filter(([name]) => name.startsWith(DEVICE));
+    const had = devicesOfType(stored?.devices ?? {}, 'disk').filter(([name]) => name.startsWith(IMAGE_VOLUME_DEVICE));
     const given = { ...this.store.readNow((view) => devicesOfProfiles(view, wanted)), ...wanted.devices };
     const kept = Object.fromEntries(had.filter(([, { path }]) => !devicesOfType(given, 'disk').some(([, disk]) => disk['path'] === path)));
     const pool = devicesOfType(given, 'disk').find(([, { path }]) => path === '/')?.[1]['pool'];
@@ -82,7 +82,7 @@ export class ImageVolumes {
       const source = prefixOf(set, wanted) + nameOfPath(path);
       // No file can say that this volume has moved.
       const home = volumes.find(({ name, mayBeCopy }) => name === source && !mayBeCopy)?.pool ?? pool ?? '';
-      return [DEVICE + nameOfPath(path), { type: 'disk', path, pool: home, source, 'initial.copy': 'true' }];
+      return [IMAGE_VOLUME_DEVICE + nameOfPath(path), { type: 'disk', path, pool: home, source, 'initial.copy': 'true' }];
     });
     return { ...kept, ...Object.fromEntries(added) };
   }

@@ -5,14 +5,17 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import { isHostDataDisk } from '@incus/api/server/stack.js';
 import { objectUrl } from '../../../projects/sets/object-names.js';
 import type { Service } from '../../../projects/sets/stack-services.js';
+import { IMAGE_VOLUME_DEVICE } from '../kinds/image-volumes.js';
 
 /** `stop` or `freeze`. */
 export const CHECKPOINT_KEY = 'user.compose.checkpoint';
 
-const MEMORY_STORE = /\b((redis|redis-stack|valkey|keydb)-server|dragonfly)\b/;
+const MEMORY_STORE = /\b((redis|redis-stack|valkey|keydb)-server|dragonfly|mosquitto)\b/;
 /** It logs each write, or saves nothing and would come back empty. */
 const NEEDS_NO_STOP = /--appendonly\W+yes|--(save|dbfilename)[\s='"\\]*($|--)/;
 const SAVE_POINT = /--save\W+\d/;
+/** Where the images of these programs save. */
+const DATA_PATH = /^\/(data|mosquitto(\/data)?)\/?$/;
 /** It may turn saving off. */
 const SETTINGS_FILE = /\.conf\b|-server[\s'"]+[./]|--(include|flagfile)\b/;
 
@@ -33,11 +36,11 @@ export function savesAtStop(
   if (choice === 'stop' || choice === 'freeze') return choice === 'stop';
   const command = `${config['oci.entrypoint'] ?? ''} ${config['oci.command'] ?? ''} ${config['environment.REDIS_ARGS'] ?? ''}`;
   if (!MEMORY_STORE.test(command) || NEEDS_NO_STOP.test(command)) return false;
-  // With their default settings, the images of these programs save there.
-  const keepsData = Object.values(expandedDevices).some(
-    (disk) => disk['path'] === '/data' && !isTrue(disk['readonly']) && (Boolean(disk['pool']) || isHostDataDisk(disk)),
+  const disks = Object.entries(expandedDevices).filter(
+    ([, disk]) => DATA_PATH.test(disk['path'] ?? '') && !isTrue(disk['readonly']) && (Boolean(disk['pool']) || isHostDataDisk(disk)),
   );
-  return SAVE_POINT.test(command) || (keepsData && !SETTINGS_FILE.test(command));
+  // A mount that the owner has chosen shows that the program saves, whatever its settings are.
+  return SAVE_POINT.test(command) || disks.some(([device]) => !SETTINGS_FILE.test(command) || !device.startsWith(IMAGE_VOLUME_DEVICE));
 }
 
 /** Adds those that restart with a store, such as users of its network namespace. @param running In the order of their starts. */
