@@ -4,9 +4,14 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import type { ApplyPlan } from '@incus/api/server/apply.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { WriterHolds } from '../instances/snapshots/writer-holds.js';
+import { until } from '../../../../test/fixtures/until.js';
+import { VolumeLocks } from '../storage/custom-volumes/volume-locks.js';
+import { PoolMounts } from '../storage/pools/pool-mounts.js';
+import { InstanceVolumesService } from '../storage/instance-volumes/instance-volumes.service.js';
 import { HostPathCopies } from './apply/updates/host-path-copies.js';
 
 // A copy of a host path waits for all writes to the file system.
@@ -176,4 +181,38 @@ test('an instance is a writer of its volume while it starts', async () => {
   failApp(() => (writers = slice.get(WriterHolds).writersOf(volume).here));
   expect(await slice.outcome(await slice.ask('PUT', '/1.0/instances/app/state', { action: 'start' }))).toContain('broken');
   expect(writers).toMatchObject([{ name: 'app' }]);
+});
+
+test('a start waits for the snapshot of its volume', async () => {
+  expect(await apply({ ...service('app', ON_VOLUME), state: 'stopped' })).toBe('');
+  const admit = jest.spyOn(slice.get(VolumeLocks).newWriters, 'admit');
+  const start = jest.spyOn(slice.get(InstanceRuntime).driver('container'), 'start');
+  const { snapshots } = slice.get(PoolMounts).usable('pool').driver;
+  const create = snapshots.create.bind(snapshots);
+  let started: Promise<string> | undefined;
+  jest.spyOn(snapshots, 'create').mockImplementationOnce(async (...args) => {
+    started = slice.outcome(await slice.ask('PUT', '/1.0/instances/app/state', { action: 'start' }));
+    await until(() => admit.mock.calls.length > 0, 30_000, 'the start to reach the volume');
+    await create(...args);
+    expect(await Promise.race([admit.mock.results[0]?.value, Promise.resolve('waiting')])).toBe('waiting');
+    expect(start).not.toHaveBeenCalled();
+  });
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/storage-pools/pool/volumes/custom/data/snapshots', { name: 'one' }))).toBe('');
+  expect(await started).toBe('');
+});
+
+test('a snapshot does not wait for a start that has to fill the volume', async () => {
+  expect(await apply({ ...service('app', ON_VOLUME), state: 'stopped' })).toBe('');
+  const { id } = slice.store.readNow((view) => getInstance(view, 'default', 'app'));
+  const volume = { pool: 'pool', project: 'default', name: 'data', isWhole: false, instanceId: id };
+  const run = jest.fn(async () => true);
+  const fill = (): Promise<void> => slice.get(InstanceVolumesService).fillOnce(volume, () => ({ isDone: async () => false, run }));
+  let started: Promise<void> | undefined;
+  jest.spyOn(slice.get(WriterHolds), 'isAttached').mockImplementationOnce(() => {
+    started = slice.get(InstanceRuntime).exclusiveSoon(id, 'start', fill);
+    return true;
+  });
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/storage-pools/pool/volumes/custom/data/snapshots', { name: 'one' }))).toBe('');
+  await started;
+  expect(run).toHaveBeenCalled();
 });

@@ -49,6 +49,15 @@ export class WriterHolds implements VolumeWriters {
     };
   }
 
+  isAttached(volume: StorageVolumeRecord): boolean {
+    return this.store.readNow((view) => attachmentsOf(view, volume)).length > 0;
+  }
+
+  isStarting(id: number): boolean {
+    const activity = this.runtime.activity(id);
+    return activity === 'start' || activity === 'restart';
+  }
+
   frozen<T>({ caller, writers, locked = [], timeoutMs = LOCK_TIMEOUT_MS, targets = [] }: Hold, work: () => Promise<T>): Promise<T> {
     const all = inLockOrder(writers);
     const freezeAll = (): Promise<T> => nested(all, (instance, inner) => this.stillFor(targets, caller, instance, inner), work);
@@ -113,8 +122,7 @@ export class WriterHolds implements VolumeWriters {
 
   /** Its lock either delays the start, or is free only when there is a guest to freeze. */
   private runsOrStarts({ id, nodeId, config }: InstanceRecord): boolean {
-    const activity = this.runtime.activity(id);
-    if (this.runtime.isRunning(id) || activity === 'start' || activity === 'restart') return true;
+    if (this.runtime.isActive(id)) return true;
     return nodeId === this.thisMember.id && isBetweenRestarts(config);
   }
 }

@@ -23,5 +23,8 @@ export interface Hold {
 /** Implemented by the instances feature. */
 export interface VolumeWriters {
   writersOf(volume: StorageVolumeRecord): Writers;
+  /** Whether a start could add a writer. */
+  isAttached(volume: StorageVolumeRecord): boolean;
+  isStarting(id: number): boolean;
   frozen<T>(hold: Hold, work: () => Promise<T>): Promise<T>;
 }

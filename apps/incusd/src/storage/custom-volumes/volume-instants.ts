@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { invariant } from '@incus/base/invariant.js';
 import { isFalse, quote } from '@incus/api/values/go-text.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../core/access/caller.js';
 import type { Disk } from '../../core/stalls.js';
 import { capabilitiesOf, copySource } from '../core/usable-pool.js';
@@ -9,9 +10,12 @@ import { refOf } from '../core/volume-names.js';
 import type { VolumeWriters } from '../core/volume-writers.port.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { Log } from '../../core/log.js';
+import { until } from '../../core/deadline.js';
+import { VolumeLocks } from './volume-locks.js';
 
 /** A writer may be starting, stopping or taking a snapshot of its own. */
 const WRITER_WAIT_MS = 60_000;
+const POLL_MS = 50;
 const PAUSE_ADVICE = 'With backups.quiesce=false on the volume they run on, which can damage a database in the snapshot';
 
 interface Reading {
@@ -27,6 +31,7 @@ export class VolumeInstants {
 
   constructor(
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
+    @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Log private readonly log: Log,
   ) {}
 
@@ -37,10 +42,11 @@ export class VolumeInstants {
 
   async snapshot(reading: Reading, take: () => Promise<void>): Promise<void> {
     const { volume, signal } = reading;
-    if (!this.mayTear(volume) || !this.mayFreeze(volume)) return take();
+    if (!this.isCopied(volume) || !this.mayFreeze(volume)) return take();
+    if (!this.writers.isAttached(volume)) return this.frozen(reading, [], take);
     const { driver, spec } = this.mounts.usable(volume.pool);
     const draft = await driver.snapshots.draft?.(spec, { pool: spec, from: refOf(volume) }, signal);
-    if (draft === undefined) this.warnOfPause(reading);
+    if (draft === undefined && this.mayTear(volume)) this.warnOfPause(reading);
     try {
       await this.frozen(reading, [], take);
     } finally {
@@ -51,7 +57,7 @@ export class VolumeInstants {
   /** Without a draft the writers would be frozen for the whole copy, so it only warns then. */
   async copy(reading: Reading, target: Disk & { readonly pool: string }, copy: () => Promise<void>): Promise<void> {
     const { caller, volume, signal } = reading;
-    if (!this.mayTear(volume)) return copy();
+    if (!this.isCopied(volume) || !this.writers.isAttached(volume)) return copy();
     const to = this.mounts.usable(target.pool);
     const source = await copySource(this.mounts.usable(volume.pool), refOf(volume), to);
     const draft = this.mayFreeze(volume) ? await to.driver.snapshots.draft?.(to.spec, source, signal) : undefined;
@@ -79,8 +85,12 @@ export class VolumeInstants {
     return this.connected;
   }
 
+  private isCopied({ pool, contentType }: StorageVolumeRecord): boolean {
+    return contentType !== 'iso' && capabilitiesOf(this.mounts.usable(pool)).copiesSnapshots === true;
+  }
+
   private mayTear(volume: StorageVolumeRecord): boolean {
-    if (volume.contentType === 'iso' || !capabilitiesOf(this.mounts.usable(volume.pool)).copiesSnapshots) return false;
+    if (!this.isCopied(volume)) return false;
     const { here, areElsewhere } = this.writers.writersOf(volume);
     return here.length > 0 || areElsewhere;
   }
@@ -96,9 +106,20 @@ export class VolumeInstants {
     else caller.warn(text);
   }
 
-  private frozen({ caller, volume }: Reading, targets: readonly Disk[], work: () => Promise<void>): Promise<void> {
-    const { here, areElsewhere } = this.writers.writersOf(volume);
-    if (areElsewhere) caller?.warn?.(`Instances of other members use volume ${quote(volume.name)}, and were not frozen while it was read`);
-    return this.writers.frozen({ caller, writers: here, timeoutMs: WRITER_WAIT_MS, targets }, work);
+  private async frozen({ caller, volume, signal }: Reading, targets: readonly Disk[], work: () => Promise<void>): Promise<void> {
+    const { newWriters } = this.locks;
+    const writersNow = (): InstanceRecord[] => this.writers.writersOf(volume).here.filter(({ id }) => !newWriters.isQueued(volume, id));
+    if (this.writers.writersOf(volume).areElsewhere)
+      caller?.warn?.(`Instances of other members use volume ${quote(volume.name)}, and were not frozen while it was read`);
+    for (let isDone = false; !isDone; ) {
+      // A start either ends, or waits for the volume's lock to fill it.
+      await until(() => !writersNow().some(({ id }) => this.writers.isStarting(id)), WRITER_WAIT_MS, POLL_MS, signal);
+      const writers = writersNow();
+      isDone = await this.writers.frozen({ caller, writers, timeoutMs: WRITER_WAIT_MS, targets }, async () => {
+        const hasAll = writersNow().every(({ id }) => writers.some((held) => held.id === id));
+        if (hasAll) await newWriters.keptOut(volume, targets, work);
+        return hasAll;
+      });
+    }
   }
 }

@@ -12,6 +12,7 @@ import { Recovery } from '../../core/changes/recovery.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { StoreOf } from '../../core/store.port.js';
 import { nested } from '../core/nested.js';
+import { NewWriters } from './new-writers.js';
 
 /** With an ID it is a volume that exists. Without one it is only a name. */
 type Locked = Pick<VolumeKey, 'pool' | 'project' | 'type' | 'name'> & Partial<Pick<StorageVolumeRecord, 'id' | 'nodeId'>>;
@@ -38,6 +39,7 @@ const waitFor = ({ pool, project, name }: Locked, deadline: LockDeadline): LockW
  */
 @Injectable()
 export class VolumeLocks {
+  readonly newWriters = new NewWriters();
   private readonly locks = new OrderedLocks('volume');
   private readonly nbdLocks = new Map<string, NbdLock>();
 

@@ -114,6 +114,7 @@ export interface InitialFill {
 /** A custom volume, or a directory in it. `project` is that of the instance. */
 export interface FilledVolume extends Pick<VolumeKey, 'pool' | 'project' | 'name'> {
   readonly isWhole: boolean;
+  readonly instanceId: number;
 }
 
 /** A custom volume that is attached to an instance. */

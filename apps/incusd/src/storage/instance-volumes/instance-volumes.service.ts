@@ -297,6 +297,7 @@ export class InstanceVolumesService implements InstanceVolumes {
     });
     await this.locks.requireNoNbd(volume, { urgent: 'attach', onlyReads: volume.contentType === 'iso' });
     await this.locks.beforeUse(volume);
+    await this.locks.newWriters.admit(volume);
     await this.held.activate(volume);
     return {
       path: driver.volumes.path(spec, customRef(volume)),
@@ -305,7 +306,10 @@ export class InstanceVolumesService implements InstanceVolumes {
     };
   }
 
-  async fillOnce({ pool, project, name, isWhole }: FilledVolume, fillOf: Parameters<InstanceVolumes['fillOnce']>[1]): Promise<void> {
+  async fillOnce(
+    { pool, project, name, isWhole, instanceId }: FilledVolume,
+    fillOf: Parameters<InstanceVolumes['fillOnce']>[1],
+  ): Promise<void> {
     const find = (view: View): StorageVolumeRecord =>
       getStorageVolume(view, {
         pool,
@@ -325,9 +329,11 @@ export class InstanceVolumesService implements InstanceVolumes {
         await updateStorageVolume(tx, id, { description, config: { ...config, [COPIED_KEY]: 'true' } });
       });
     };
-    // A snapshot may have the lock, and wait for the instance that starts.
+    // An export may have the lock for hours.
     if (await fill.isDone()) return record(true);
-    await this.locks.run(volume, async () => record(await fill.run()), { onlyReads: true });
+    await this.locks.newWriters.whileQueued(volume, instanceId, () =>
+      this.locks.run(volume, async () => record(await fill.run()), { onlyReads: true }),
+    );
   }
 
   /** Inserts the row that lists a cached image among the pool's volumes. */

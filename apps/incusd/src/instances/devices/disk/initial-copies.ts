@@ -20,16 +20,21 @@ export class InitialCopies {
   async fill(spec: ContainerSpec, instance: InstanceRecord, running: InstanceRecord | undefined): Promise<void> {
     for (const [name, disk] of attachedDisks(instance.expandedDevices)) {
       if (!isTrue(disk['initial.copy']) || !disk['pool'] || isSame(disk, running?.expandedDevices[name])) continue;
-      await this.fillOne(spec, name, disk).catch((error: unknown) => {
+      await this.fillOne(spec, instance.id, name, disk).catch((error: unknown) => {
         throw faultFrom(`Failed to copy the container's files into the volume of device ${quote(name)}`, error);
       });
     }
   }
 
-  private async fillOne({ project, rootfsPath, idmap }: ContainerSpec, device: string, disk: Readonly<ConfigMap>): Promise<void> {
+  private async fillOne(
+    { project, rootfsPath, idmap }: ContainerSpec,
+    instanceId: number,
+    device: string,
+    disk: Readonly<ConfigMap>,
+  ): Promise<void> {
     const [name = '', ...inside] = (disk['source'] ?? '').split('/');
     const path = inside.join('/');
-    await this.volumes.fillOnce({ pool: disk['pool'] ?? '', project, name, isWhole: path === '' }, (volume, config) => {
+    await this.volumes.fillOnce({ pool: disk['pool'] ?? '', project, name, isWhole: path === '', instanceId }, (volume, config) => {
       const stored = isTrue(config['security.unmapped']) ? idmap : [];
       const copy = {
         sidecarPath: this.sidecarPath,

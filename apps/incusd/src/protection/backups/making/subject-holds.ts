@@ -8,6 +8,7 @@ import { VolumeLocks } from '../../../storage/custom-volumes/volume-locks.js';
 import { hasDisk, type Subject } from '../core/subjects.js';
 import { LOCK_TIMEOUT_MS } from '../../../core/changes/lock-wait.js';
 import type { Writers } from '../../../storage/core/volume-writers.port.js';
+import { nested } from '../../../storage/core/nested.js';
 
 /** Keeps the files of containers and custom volumes from changing. */
 @Injectable()
@@ -46,6 +47,8 @@ export class SubjectHolds {
   ): Promise<T> {
     const writers = [...subjects.flatMap((subject) => this.writers(subject).here), ...others];
     const locked = subjects.filter(({ kind }) => kind === 'instance').map(({ id }) => id);
-    return this.holds.frozen({ caller, writers, locked }, work);
+    const volumes = subjects.flatMap((one) => (one.kind === 'volume' ? [one.volume] : []));
+    const alone = (): Promise<T> => nested(volumes, (volume, inner) => this.volumeLocks.newWriters.keptOut(volume, [], inner), work);
+    return this.holds.frozen({ caller, writers, locked }, alone);
   }
 }
