@@ -8,7 +8,7 @@ import { followSchemaLocally } from '@incus/db/store/schema-watch.js';
 import { Store, type StoreOptions } from '@incus/db/store/store.js';
 import { storedFormerNodes, storedPeers } from '@incus/db/repositories/cluster/stored-peers.js';
 import { Fault, messageOf } from '@incus/base/fault.js';
-import { closeProcessBroker, openProcessBroker, sandbox } from '@incus/drivers/host/programs/process.js';
+import { closeProcessBroker, openProcessBroker, sandbox, untilBrokerEnds } from '@incus/drivers/host/programs/process.js';
 import { HandedListeners } from '@incus/drivers/host/sockets/handed-listeners.js';
 import { ServiceManager } from '@incus/drivers/host/programs/service-manager.js';
 import { activateIfNeeded } from './daemon/activation.js';
@@ -61,6 +61,7 @@ import { ProcessOutput } from './daemon/process-output.js';
 const DRAIN_MS = 5_000;
 /** Who asked for the stop gets the answer. */
 const LAST_REPLY_MS = 20;
+const BROKER_END_MS = 2_000;
 /** While a whole cluster starts at once, leaders come and go for some time. */
 const START_PATIENCE_MS = 60_000;
 /** So often a member that starts without a majority looks whether it is to stop. */
@@ -266,10 +267,12 @@ async function runDaemon(given: Flags): Promise<void> {
   router.close();
   failureDetector.stop();
   presence.stop();
-  // It ends while the database is closed: what outlives the daemon for a moment looks like a crash to the service manager.
+  const brokerEnded = untilBrokerEnds();
   closeProcessBroker();
   await store.close();
   local.close();
+  // What outlives the daemon for a moment looks like a crash to the service manager.
+  await Promise.race([brokerEnded, clock.sleep(BROKER_END_MS)]);
   log.info('stopped');
   output.exit(0);
 }

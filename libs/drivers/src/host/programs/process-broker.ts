@@ -71,6 +71,7 @@ export class ProcessBroker {
 
   private constructor(
     readonly pid: number,
+    readonly ended: Promise<void>,
     private readonly orders: Socket,
     private readonly socketPath: string,
     private readonly lost: () => void,
@@ -92,7 +93,8 @@ export class ProcessBroker {
     child.stderr?.on('data', (chunk: Buffer) => (complaint = (complaint + chunk.toString('utf8')).slice(-1000)));
     const orders = child.stdio[3];
     if (!(orders instanceof Socket)) throw new Fault('internal', `Failed to run ${sidecarPath}`);
-    const broker = new ProcessBroker(child.pid ?? 0, orders, socketPath, lost, () => complaint.trim());
+    const ended = new Promise<void>((resolve) => child.once('exit', () => resolve()));
+    const broker = new ProcessBroker(child.pid ?? 0, ended, orders, socketPath, lost, () => complaint.trim());
     const lines = createInterface({ input: orders });
     await new Promise<void>((resolve, reject) => {
       child.once('error', (cause) => reject(new Fault('internal', `Failed to run ${sidecarPath}: ${cause.message}`, {}, { cause })));

@@ -82,6 +82,11 @@ export async function openProcessBroker(sidecarPath: string, socketPath: string)
   hasOutsideBroker = true;
 }
 
+/** Resolves when the present broker has ended. It does not keep this process alive. */
+export async function untilBrokerEnds(): Promise<void> {
+  await ownBroker.usable?.ended;
+}
+
 /** Ends the programs that the broker has started. */
 export function closeProcessBroker(): void {
   ownBroker.close();
