@@ -17,7 +17,7 @@ import { groupOf } from '../../projects/sets/workload-groups.js';
 import { planOn } from './core/own-plan.js';
 import { describeAll, describeReplication } from './core/replication-status.js';
 import { CopyUpdates } from './sending/copy-updates.js';
-import { hasCopyOn, inRounds } from './sending/round.js';
+import { hasWorkingCopyOn, inRounds } from './sending/round.js';
 
 /** `/1.0/x-replication`, except the failover, which belongs to healing. */
 @Injectable()
@@ -67,10 +67,10 @@ export class ReplicationService {
   private roundsOf(id: number, wanted: readonly number[], targetId: number): number[][] {
     const rounds = this.store.readNow((view) => {
       const group = groupOf(view, planOn(view, id, this.thisMember.id).instance);
-      const plans = group.map((one) => planOn(view, one.id, one.nodeId)).filter((plan) => hasCopyOn(plan, targetId));
+      const plans = group.map((one) => planOn(view, one.id, one.nodeId)).filter((plan) => hasWorkingCopyOn(plan, targetId));
       return inRounds(view, plans).map((round) => round.map(({ instance }) => instance.id));
     });
-    const first = wanted.filter((one) => !rounds.flat().includes(one));
-    return [...first.map((one) => [one]), ...rounds.filter((round) => round.some((one) => wanted.includes(one)))];
+    const alone = wanted.filter((one) => !rounds.flat().includes(one));
+    return [...alone.map((one) => [one]), ...rounds.filter((round) => round.some((one) => wanted.includes(one)))];
   }
 }

@@ -108,7 +108,8 @@ export class VolumeInstants {
 
   private async frozen({ caller, volume, signal }: Reading, targets: readonly Disk[], work: () => Promise<void>): Promise<void> {
     const { newWriters } = this.locks;
-    const writersNow = (): InstanceRecord[] => this.writers.writersOf(volume).here.filter(({ id }) => !newWriters.isQueued(volume, id));
+    const writersNow = (): InstanceRecord[] =>
+      this.writers.writersOf(volume).here.filter(({ id }) => !(this.writers.isStarting(id) && newWriters.isQueued(volume, id)));
     if (this.writers.writersOf(volume).areElsewhere)
       caller?.warn?.(`Instances of other members use volume ${quote(volume.name)}, and were not frozen while it was read`);
     for (let isDone = false; !isDone; ) {

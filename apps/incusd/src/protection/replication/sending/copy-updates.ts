@@ -10,7 +10,7 @@ import { StoreOf } from '../../../core/store.port.js';
 import { disksOf, unlessStalled } from '../../../core/stalls.js';
 import { CopySender, type SendOptions } from './copy-sender.js';
 import { ReplicaRows } from './replica-rows.js';
-import { Round } from './round.js';
+import { LEFT_BEHIND, Round } from './round.js';
 import { GuestPauses } from './guest-pauses.js';
 
 /** Runs one update. @returns The mark of the new copy. */
@@ -35,18 +35,30 @@ export class CopyUpdates {
     return this.locks.run(`${instanceId}/${target.id}`, () => this.send(instanceId, target, options));
   }
 
-  /** Updates copies of one group at one instant. One that fails or stalls does not stop the others. @returns The errors, by instance */
-  async updateTogether(ids: readonly number[], target: NodeRecord, options: SendOptions): Promise<Map<number, unknown>> {
+  /**
+   * Updates copies of one group at one instant. One that fails or stalls does not stop the others.
+   * @param patienceMs How long they wait for a slow one. Undefined: until it is done.
+   * @returns The errors, by instance
+   */
+  async updateTogether(
+    ids: readonly number[],
+    target: NodeRecord,
+    options: SendOptions,
+    patienceMs?: number,
+  ): Promise<Map<number, unknown>> {
     // A move takes its locks one by one, and could wait for the round that waits for it.
     const parties = ids.filter((id) => !this.rows.moveTargets.has(id));
-    const round = new Round(parties, this.pauses);
+    const rejections = new Map<number, (error: unknown) => void>();
+    const onLate = (id: number): void => rejections.get(id)?.(LEFT_BEHIND);
+    const round = new Round(parties, this.pauses, patienceMs === undefined ? undefined : { ms: patienceMs, onLate });
     const errors = new Map<number, unknown>();
     const update = async (id: number): Promise<void> => {
-      const send = (): Promise<string> => this.send(id, target, options, parties.includes(id) ? round : undefined);
+      const send = (): Promise<string> => this.send(id, target, options, round);
+      const late = new Promise<never>((_, reject) => void rejections.set(id, reject));
       try {
         const disks = disksOf(this.store.readNow((view) => findInstanceById(view, id))).filter(({ pool }) => pool);
         // All locks are asked for before the first wait, so two rounds get them in the same order.
-        await unlessStalled(disks, () => this.locks.run(`${id}/${target.id}`, send));
+        await Promise.race([unlessStalled(disks, () => this.locks.run(`${id}/${target.id}`, send)), late]);
       } catch (error) {
         errors.set(id, error);
       }

@@ -12,6 +12,9 @@ import { barrierOf, Meeting } from './meeting.js';
 export const PAUSE_MS_MAX = 30_000;
 export const TOO_LONG = `The changed files of the instance cannot be sent within a pause of ${PAUSE_MS_MAX / 1000} s. Move its volumes to a zfs, btrfs or thin lvm pool`;
 
+/** How long frozen guests wait for one that is slow to freeze. */
+const FREEZE_GAP_MS = 3_000;
+
 export const isPauseTooLong = (error: unknown): boolean => messageOf(error) === TOO_LONG;
 
 /** The part of an update during which no guest may write to its volumes. */
@@ -26,6 +29,8 @@ export interface Capture {
 
 /** Waits until the writers of a capture run again. @returns The instant */
 export type Instants = (capture: Capture) => Promise<string>;
+
+type Runs = ReadonlyMap<Capture, Promise<unknown>>;
 
 @Injectable()
 export class GuestPauses {
@@ -42,14 +47,20 @@ export class GuestPauses {
     const needsFreeze = captures.length > 1 || captures.some(({ isAtomic }) => !isAtomic);
     const failures = new Map<Capture, unknown>();
     const capturesOf = (id: number): Capture[] => captures.filter((one) => one.writers.includes(id) && !failures.has(one));
+    const fail = (id: number, error: unknown): void => {
+      for (const capture of capturesOf(id)) failures.set(capture, error);
+    };
     const allLocked = barrierOf(writers);
     let takenAt = '';
-    const allFrozen = new Meeting<void, Map<Capture, Promise<unknown>>>(writers, () => {
+    const runAll = (): Runs => {
       takenAt = clock.timestamp();
       const left = captures.filter((one) => !failures.has(one));
       return new Map(left.map((one) => [one, one.run().catch((error: unknown) => failures.set(one, error))]));
-    });
+    };
+    const onLate = (id: number): void => fail(id, new Fault('internal', 'The instance did not freeze together with its group'));
+    const allFrozen = new Meeting<void, Runs>(writers, runAll, captures.length > 1 ? { ms: FREEZE_GAP_MS, onLate } : undefined);
     const untilCaptured = async (id: number): Promise<void> => {
+      if (capturesOf(id).length === 0) return;
       for (const [capture, run] of await allFrozen.join(id)) if (capture.writers.includes(id)) await run;
     };
     const pause = async (id: number): Promise<void> => {
@@ -61,7 +72,7 @@ export class GuestPauses {
         // The wait is limited, so a change that takes the locks in a different order cannot deadlock with this.
         await (captures.some(({ locked }) => locked === id) ? pause(id) : this.runtime.exclusiveSoon(id, 'snapshot', () => pause(id)));
       } catch (error) {
-        for (const capture of capturesOf(id)) failures.set(capture, error);
+        fail(id, error);
       }
       allLocked.leave(id);
       allFrozen.leave(id);

@@ -97,6 +97,8 @@ export class GuestViews {
     const writers = writersOf(plan);
     const isWritten = writers.some((id) => this.runtime.isRunning(id) && !this.runtime.isFrozen(id));
     if (isWritten && updates.some(({ lastPassMs }) => lastPassMs > PAUSE_MS_MAX)) throw new Fault('internal', TOO_LONG);
+    // A busy writer fails this update now, and not while the others of the round are locked.
+    for (const id of writers) if (id !== locked) await this.runtime.exclusiveSoon(id, 'snapshot', () => Promise.resolve());
     await round.prepared.join(plan.instance.id);
     const take = async (): Promise<string> => {
       const [only] = updates.length === 1 ? updates : [];

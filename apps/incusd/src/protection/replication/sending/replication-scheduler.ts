@@ -13,11 +13,12 @@ import { CopyUpdates } from './copy-updates.js';
 import { isPauseTooLong } from './guest-pauses.js';
 import { ReplicaRows, rowChanges } from './replica-rows.js';
 import { type Batch, type Job, type Outcome, Timetable } from './timetable.js';
-import { inRounds } from './round.js';
+import { inRounds, LEFT_BEHIND } from './round.js';
 
 /** Changes of the database are collected for so long. */
 const COLLECT_MS = 500;
 const RETRY_MS = 5_000;
+const PATIENCE_MS = { min: 60_000, max: 3_600_000 };
 const PLAN_TABLES = /^(instances|profiles|storage_volumes|nodes|cluster_groups|projects)/;
 
 /** The commit of a copy changes no plan. */
@@ -107,13 +108,15 @@ export class ReplicationScheduler {
     const begunMs = performance.now();
     const [{ target }] = batch;
     const ids = batch.map(({ instanceId }) => instanceId);
-    const errors = await this.updates.updateTogether(ids, target, { signal: this.stopped.signal });
+    const patienceMs = Math.max(PATIENCE_MS.min, Math.min(PATIENCE_MS.max, ...batch.map(({ intervalMs }) => intervalMs)));
+    const errors = await this.updates.updateTogether(ids, target, { signal: this.stopped.signal }, patienceMs);
     // The error of a transfer is in its row. Others, such as a lost quorum, pass by themselves.
     for (const [instance, error] of errors)
       this.log.debug({ reason: messageOf(error), instance, member: target.name }, 'update of a copy failed');
     const outcomeOf = ({ instanceId }: Job): Outcome => {
       if (!errors.has(instanceId)) return 'done';
-      if (isPauseTooLong(errors.get(instanceId))) return 'slow';
+      const error = errors.get(instanceId);
+      if (error === LEFT_BEHIND || isPauseTooLong(error)) return 'slow';
       return this.peers.isReachable(target) ? 'failed' : 'unreachable';
     };
     this.timetable.finish(batch, outcomeOf, begunMs, performance.now());

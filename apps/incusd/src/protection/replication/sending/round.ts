@@ -1,11 +1,14 @@
 import { completeCopies, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { View } from '@incus/db/store/store.js';
+import { conflict } from '@incus/base/fault.js';
 import { groupOf, idsOf, inGroups } from '../../../projects/sets/workload-groups.js';
 import type { Capture, GuestPauses, Instants } from './guest-pauses.js';
-import { barrierOf, Meeting } from './meeting.js';
+import { barrierOf, Meeting, type Patience } from './meeting.js';
 
 /** Each party has a connection and processes on both members. */
 const PARTIES_MAX = 32;
+
+export const LEFT_BEHIND = conflict('The update is too slow for its group, and goes on alone');
 
 /** The updates of a group's copies on one member, by instance. They wait for each other, so that all copies are of one instant. */
 export class Round {
@@ -15,10 +18,10 @@ export class Round {
   /** Only the commits are left, which the receiver finishes without the sender. */
   readonly sent: Meeting<void, void>;
 
-  constructor(ids: readonly number[], pauses: GuestPauses) {
-    this.prepared = barrierOf(ids);
-    this.instant = new Meeting(ids, (captures) => pauses.take(captures));
-    this.sent = barrierOf(ids);
+  constructor(ids: readonly number[], pauses: GuestPauses, patience?: Patience) {
+    this.prepared = barrierOf(ids, patience);
+    this.instant = new Meeting(ids, (captures) => pauses.take(captures), patience);
+    this.sent = barrierOf(ids, patience);
   }
 
   leave(id: number): void {
@@ -36,6 +39,6 @@ export function inRounds(view: View, plans: readonly ReplicationPlan[]): Replica
   return [...groups.filter((group) => group.length <= PARTIES_MAX), ...alone.map((plan) => [plan])];
 }
 
-/** A first copy can take hours, so no other update waits for it. */
-export const hasCopyOn = (plan: ReplicationPlan, nodeId: number): boolean =>
-  plan.targets.some(({ id }) => id === nodeId) && completeCopies(plan).some((copy) => copy.nodeId === nodeId);
+/** No other update waits for a first copy, which can take hours, or for one that fails. */
+export const hasWorkingCopyOn = (plan: ReplicationPlan, nodeId: number): boolean =>
+  plan.targets.some(({ id }) => id === nodeId) && completeCopies(plan).some((copy) => copy.nodeId === nodeId && !copy.error);

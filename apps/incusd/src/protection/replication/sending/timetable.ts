@@ -23,7 +23,7 @@ export interface Job {
   isFirst: boolean;
   isRunning: boolean;
   failures: number;
-  /** Its last pause was too long, so the others do not take it along. */
+  /** Its last pause or update took too long, so the others do not take it along. */
   isSlow: boolean;
   /** On the clock of the caller. */
   dueMs: number;
@@ -129,7 +129,7 @@ export class Timetable {
   }
 
   private partnersOf(job: Job): Job[] {
-    const runsAlone = ({ isFirst, isSlow }: Job): boolean => isFirst || isSlow;
+    const runsAlone = ({ isFirst, isSlow, failures }: Job): boolean => isFirst || isSlow || failures > 1;
     return runsAlone(job) ? [] : this.othersOf(job).filter((one) => !runsAlone(one));
   }
 
