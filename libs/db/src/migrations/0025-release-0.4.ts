@@ -24,6 +24,9 @@ export const migration: Migration = {
   CREATE TABLE stack_revisions (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, set_id INTEGER NOT NULL, revision INTEGER NOT NULL,
     created_at TEXT NOT NULL, author TEXT NOT NULL, restores INTEGER NOT NULL, source TEXT,
     UNIQUE (set_id, revision), FOREIGN KEY (set_id) REFERENCES applied_sets (id) ON DELETE CASCADE);
+  CREATE TABLE snapshots_absent_volumes (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, instance_snapshot_id INTEGER NOT NULL,
+    device TEXT NOT NULL, volume_id INTEGER NOT NULL, UNIQUE (instance_snapshot_id, device),
+    FOREIGN KEY (instance_snapshot_id) REFERENCES instances_snapshots (id) ON DELETE CASCADE);
   CREATE TABLE renamed_services (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, instance_id INTEGER NOT NULL, mark TEXT NOT NULL,
     name TEXT NOT NULL, UNIQUE (mark), FOREIGN KEY (instance_id) REFERENCES instances (id) ON DELETE CASCADE);
   `,

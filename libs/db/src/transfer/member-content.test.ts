@@ -36,6 +36,7 @@ const STAYS = [
   'mesh_backends',
   'projects_upgrade_names',
   'renamed_services',
+  'snapshots_absent_volumes',
   'stack_revisions',
   'warnings',
   'workflows',

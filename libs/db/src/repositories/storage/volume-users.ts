@@ -142,7 +142,7 @@ export function markDisksOfFormer(tx: Tx, taken: Omit<VolumeKey, 'type'>): void 
 }
 
 /** In a copy that release 0.2.0 made, snapshots name the dependent volume of its source. A restore gives them the copy's own. */
-const marked = (view: View, disk: ConfigMap, device: string, snapshotId: number): ConfigMap =>
+export const marked = (view: View, disk: ConfigMap, device: string, snapshotId: number): ConfigMap =>
   isDependentDisk(disk) && isDependentDisk(devicesOfParent(view, snapshotId)[device]) ? disk : markedAsDeleted(disk);
 
 function devicesOfParent(view: View, snapshotId: number): DevicesMap {
