@@ -74,6 +74,11 @@ test('requests that wait for an instance during its move continue on the new mem
   const send = async (request: Promise<Answer>): Promise<void> => void outcomes.push(errorOf(await request));
   const download = httpRequest({ socketPath, method: 'POST', path: `${url}/backups`, headers: { accept: 'application/octet-stream' } });
   const exported = once(download, 'response').then(([reply]) => buffer(reply as IncomingMessage));
+  const migrate = async (): Promise<string> => {
+    const path = `/1.0/operations/${(await api.call('POST', url, { body: { migration: true, live: false } })).operation}`;
+    expect(await api.get(path)).toMatchObject({ class: 'websocket', location: 'm2' });
+    return (await api.call('DELETE', path)).error;
+  };
   // The move holds the lock until its target resumes.
   process.kill(member(1).pid, 'SIGSTOP');
   try {
@@ -81,6 +86,7 @@ test('requests that wait for an instance during its move continue on the new mem
     await until(async () => (await api.get<Instance>(url)).status === 'Stopped', 5000, 'the stop for the move');
     outcomes.push(api.call('PATCH', url, { body: { config: { 'user.note': 'late' } } }).then(errorOf));
     outcomes.push(api.call('POST', `${url}/metadata/templates?path=late.tpl`, { body: { late: true } }).then(errorOf));
+    outcomes.push(migrate());
     download.end('{}');
     await send(api.call('POST', `${url}/snapshots`, { body: { name: 'late' } }));
     for (const target of ['m1', 'm3']) await send(copyOn(target));
@@ -89,7 +95,7 @@ test('requests that wait for an instance during its move continue on the new mem
     process.kill(member(1).pid, 'SIGCONT');
   }
   const errors = await Promise.all(outcomes);
-  expect(errors).toEqual(['', '', '', '', '', '', '']);
+  expect(errors).toEqual(['', '', '', '', '', '', '', '']);
   expect(gunzipSync(await exported).includes('backup/index.yaml')).toBe(true);
   expect(await api.get('/1.0/images')).toHaveLength(1);
   api.close();

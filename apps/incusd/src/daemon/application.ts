@@ -94,7 +94,7 @@ export async function createApplication(base: Base): Promise<Application> {
     memberName: () => (thisMember.isClustered ? thisMember.name : undefined),
     credentials: logins,
     store,
-    repeated: new RepeatedRequests(store, thisMember, peers),
+    repeated: new RepeatedRequests(store, thisMember, peers, router),
   });
   const routing = (request: never, response: never): void => {
     measured().noteWork();

@@ -5,7 +5,6 @@ import { InvariantError } from '@incus/base/invariant.js';
 import { errorEnvelope } from '@incus/api/values/envelope.js';
 import type { Log } from '../log.js';
 import { moveOf } from '../member/instance-moved.js';
-import type { RepeatedRequests } from './repeated-requests.js';
 
 /** The only place that knows which status number a kind of failure gets. */
 const HTTP_STATUS: Readonly<Record<FaultKind, number>> = {
@@ -62,13 +61,13 @@ export class FaultFilter implements ExceptionFilter {
   constructor(
     private readonly log: Log,
     private readonly member: () => string | undefined = () => undefined,
-    private readonly repeated?: RepeatedRequests,
+    private readonly repeat?: (request: FastifyRequest, error: unknown, reply: FastifyReply) => Promise<void>,
   ) {}
 
   catch(error: unknown, host: ArgumentsHost): void {
     const [request, reply] = [host.switchToHttp().getRequest<FastifyRequest>(), host.switchToHttp().getResponse<FastifyReply>()];
-    if (this.repeated === undefined || moveOf(error) === undefined) return this.answer(error, request, reply);
-    this.repeated.answer(request, error, reply).catch((final: unknown) => this.answer(final, request, reply));
+    if (this.repeat === undefined || moveOf(error) === undefined) return this.answer(error, request, reply);
+    this.repeat(request, error, reply).catch((final: unknown) => this.answer(final, request, reply));
   }
 
   answer(error: unknown, request: FastifyRequest, reply: FastifyReply): void {

@@ -12,10 +12,14 @@ import { nodeOfOperation } from '../member/operation-id.js';
 import type { Peers } from '../member/peers.js';
 import type { ThisMember } from '../member/this-member.js';
 import { IF_IDS_HEADER } from '@incus/api/values/object-ids.js';
+import type { MemberRouter } from '../member/member-router.js';
+import { passOn } from './pass-on.js';
 
 /** Counts the repetitions of a request, so that it cannot circle. */
 const REPEATS_HEADER = 'x-incus-repeats';
 const REPEATS_MAX = 5;
+/** Set by a member that begins its work again if the operation that it asks for meets a move. */
+export const SENDER_REPEATS_HEADER = 'x-incus-sender-repeats';
 /** The new member may have to wait for the instance's lock before it answers. */
 const ANSWER_MS = 600_000;
 const ABOUT_INSTANCE = /^\/1\.0\/instances(?:\/([^/?]+))?(?:[/?]|$)/;
@@ -40,11 +44,12 @@ export class RepeatedRequests {
     private readonly store: Store,
     private readonly thisMember: ThisMember,
     private readonly peers: Peers,
+    private readonly router: MemberRouter,
   ) {}
 
   /** Lets the operation of a request continue on the new member. */
   prepare(request: FastifyRequest): void {
-    if (request.method === 'GET' || !this.thisMember.isClustered) return;
+    if (request.method === 'GET' || !this.thisMember.isClustered || SENDER_REPEATS_HEADER in request.headers) return;
     if (!ABOUT_INSTANCE.test(request.url) && !NEW_IMAGE.test(request.url)) return;
     request.caller =
       request.headers.accept === 'application/octet-stream'
@@ -55,6 +60,10 @@ export class RepeatedRequests {
   /** For a request that has failed before its reply: passes the new member's reply on. @throws The given error if it is final */
   async answer(request: FastifyRequest, error: unknown, reply: FastifyReply): Promise<void> {
     const { node, call } = await this.repetitionOf(request, error);
+    if (!request.raw.readableDidRead) {
+      request.raw.headers[REPEATS_HEADER] = call.headers?.[REPEATS_HEADER];
+      return passOn(this.router, node, request, reply);
+    }
     const answer = await this.peers.stream(node, call, request.caller);
     const { connection: _connection, 'keep-alive': _keepAlive, ...headers } = answer.headers;
     await reply
@@ -97,7 +106,8 @@ export class RepeatedRequests {
     const name = instanceOf(url, body);
     const repeats = Number(headers[REPEATS_HEADER] ?? 0);
     const move = moveOf(error);
-    const isRepeatable = name === undefined ? isCopy(body) && reportsMove(error) : move !== undefined && !(body instanceof Readable);
+    const isBodyLost = body instanceof Readable && body.readableDidRead;
+    const isRepeatable = name === undefined ? isCopy(body) && reportsMove(error) : move !== undefined && !isBodyLost;
     if (!isRepeatable || !(repeats < REPEATS_MAX)) throw error;
     await move;
     const owner = name === undefined ? undefined : await this.store.read((view) => ownerOfInstance(view, caller.project, name));

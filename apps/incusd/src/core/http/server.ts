@@ -13,14 +13,13 @@ import { checkAgainAtCommit } from '../access/commit-rights.js';
 import { authorize } from '../access/decide.js';
 import { identify } from './identify.js';
 import type { MemberRouter } from '../member/member-router.js';
-import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Lifecycle } from '../lifecycle.js';
 import type { Auditor } from './auditor.port.js';
 import type { Log } from '../log.js';
 import { noteSender } from './body-allowance.js';
 import { receiveJson } from './body.js';
 import { corsHeaders, refuseOtherSites, type ServerConfig } from './cross-site.js';
-import { answerFor, errorBody, FaultFilter, sendError } from './fault.filter.js';
+import { answerFor, FaultFilter, sendError } from './fault.filter.js';
 import type { FullDiskRequests } from './full-disk-requests.js';
 import { makeInert } from './inert-replies.js';
 import { acceptLxdHeaders } from './lxd-headers.js';
@@ -36,6 +35,7 @@ import type { Upgrades } from './upgrades.js';
 import type { Traffic } from './traffic.js';
 import type { Store } from '@incus/db/store/store.js';
 import { serveObjectIds } from './same-objects.js';
+import { passOn } from './pass-on.js';
 
 /**
  * Lets controllers return a {@link Reply}, which writes envelope, status and headers itself, and answers for routes
@@ -117,7 +117,7 @@ export interface Answered {
 
 /** One application; any number of listeners feed it through `fastify.routing`. */
 export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
-  const faults = new FaultFilter(options.log, options.memberName, options.repeated);
+  const faults = new FaultFilter(options.log, options.memberName, options.repeated?.answer.bind(options.repeated));
   const adapter = new ReplyAdapter(
     {
       exposeHeadRoutes: false,
@@ -159,7 +159,6 @@ export async function createHttpApp(options: HttpOptions): Promise<HttpApp> {
       return options.router?.takeVolume(request.method, request.url, request.caller);
     }
     if (isRemembered(request) && (options.router.isSilent(node) || options.router.isStalled(node))) return undefined;
-    void reply.hijack();
     return passOn(options.router, node, request, reply);
   });
   fastify.addHook('onRequest', acceptStale);
@@ -195,20 +194,6 @@ function acceptBodies(fastify: FastifyInstance): void {
   fastify.addContentTypeParser('*', async (request: FastifyRequest, payload: AsyncIterable<Buffer>) =>
     request.routeOptions.config.body === 'stream' ? payload : receiveJson(payload),
   );
-}
-
-async function passOn(router: MemberRouter, node: NodeRecord, request: FastifyRequest, reply: FastifyReply): Promise<void> {
-  try {
-    await router.forward(request.raw, reply.raw, node, request.caller);
-  } catch (error) {
-    // The reply is taken from Fastify: it is answered here as it would be there.
-    const { status, message } = answerFor(error);
-    if (!reply.raw.headersSent) {
-      lingerAfterRefusal(request.raw, reply.raw, status);
-      reply.raw.writeHead(status, { 'content-type': 'application/json' });
-    }
-    reply.raw.end(errorBody(status, message));
-  }
 }
 
 /** Refusals say how to log in: clients begin to when they see that. */

@@ -91,6 +91,8 @@ export class InstanceRuntime {
   private readonly departed = new Set<number>();
   /** Held for a whole move, which takes and releases the instance's lock. */
   private readonly moves = new Locks<number>();
+  /** Held for work that a later move must not overtake. */
+  private readonly beforeMoves = new Locks<number>();
   /** Instances that were stopped by fencing. */
   private readonly fenced = new Set<number>();
   /** Instances that the fence keeps frozen until this member has its lease again. */
@@ -255,12 +257,21 @@ export class InstanceRuntime {
   }
 
   /** Runs a whole move after the earlier ones, with its steps outside the lock. Requests that find the instance gone wait for its end. */
-  async moving(id: number, move: () => Promise<void>): Promise<void> {
+  moving(id: number, move: () => Promise<void>): Promise<void> {
+    return this.betweenMoves(id, () => this.beforeMoves.untilFree(id).then(move));
+  }
+
+  async betweenMoves<T>(id: number, work: () => Promise<T>): Promise<T> {
     const requireSameProject = this.projectGuard(id);
-    await this.moves.run(id, () => {
+    return this.moves.run(id, () => {
       requireSameProject();
-      return move();
+      return work();
     });
+  }
+
+  /** Call it within {@link betweenMoves}. @param until Must not reject. */
+  delayMoves(id: number, until: Promise<void>): void {
+    void this.beforeMoves.run(id, () => until);
   }
 
   /** A request that waits must not follow its instance into a project where the caller may have no rights. @returns The check for after the wait */

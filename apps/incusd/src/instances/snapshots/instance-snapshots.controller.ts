@@ -75,7 +75,7 @@ export class InstanceSnapshotsController {
     const found = await this.snapshots.find(caller, instance, name);
     if (post.migration) {
       const wish = { target: post.target ?? undefined, instanceOnly: true, allowInconsistent: false, live: post.live === true };
-      return accepted(this.sources.begin(caller, found, wish));
+      return accepted(await this.sources.begin(caller, found, wish));
     }
     return accepted(this.snapshots.rename(caller, found, post));
   }

@@ -13,6 +13,7 @@ import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.
 import type { Operation } from '../../../core/operations/operation.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { MigrationSinkService } from '../server/migration-sink.service.js';
+import { SENDER_REPEATS_HEADER } from '../../../core/http/repeated-requests.js';
 import { copiedConfig, findSource, requireSameSource, sourceNameOf } from './copy-source.js';
 import { rescueNics } from './rescue-nics.js';
 
@@ -57,7 +58,8 @@ export class MemberCopies {
     const path = `/1.0/${segments}?project=${encodeURIComponent(project)}`;
     // The right to read the files is enough for a copy, while the source's endpoint takes the right to change the instance.
     const reader: Caller = { ...caller, identity: { kind: 'member', fingerprint: this.certificate.fingerprint } };
-    const begun = await this.peers.ask<OperationRecord>(node, { method: 'POST', path, body, timeoutMs: ANSWER_MS }, reader);
+    const headers = { [SENDER_REPEATS_HEADER]: 'true' };
+    const begun = await this.peers.ask<OperationRecord>(node, { method: 'POST', path, body, headers, timeoutMs: ANSWER_MS }, reader);
     const secrets = begun.metadata as Record<string, string> | null;
     if (secrets === null) throw new Fault('internal', 'The source returned no websocket secrets');
     const known = { config: { ...instance.expandedConfig, ...from.config }, devices: { ...instance.expandedDevices, ...from.devices } };

@@ -47,10 +47,24 @@ export class MigrationSourceService {
     @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
   ) {}
 
-  /** @throws Fault before an operation is created */
-  begin(caller: Caller, sent: SentInstance, options: SourceOptions): Operation {
+  /**
+   * The target's connections cannot follow the instance to a different member. So the request waits for a move, and is repeated there.
+   * @throws Fault before an operation is created
+   */
+  async begin(caller: Caller, sent: SentInstance, options: SourceOptions): Promise<Operation> {
+    const { id, project, name } = sent.instance;
+    demandInstanceFiles(caller, project, name);
+    if (caller.repeat === undefined) return this.beginNow(caller, sent, options);
+    return this.runtime.betweenMoves(id, async () => {
+      await this.offers.requireHere(sent);
+      const operation = this.beginNow(caller, sent, options);
+      this.runtime.delayMoves(id, operation.done);
+      return operation;
+    });
+  }
+
+  private beginNow(caller: Caller, sent: SentInstance, options: SourceOptions): Operation {
     const { instance, snapshot } = sent;
-    demandInstanceFiles(caller, instance.project, instance.name);
     refuseMigratedDependents((snapshot ?? instance).devices);
     const isLive = options.live && snapshot === undefined && this.runtime.isRunning(instance.id);
     if (isLive) this.live.checkForServer(instance);

@@ -16,6 +16,7 @@ import type { Offer } from '../../../storage/migration/negotiation.js';
 import { describeForBackup } from '../../listing/backup-description.js';
 import { InstancesService } from '../../listing/instances.service.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
+import { ownInstance } from '../../lifecycle/own-instance.js';
 
 export interface SentInstance {
   readonly instance: InstanceRecord;
@@ -46,6 +47,11 @@ export class SourceOffers {
       snapshots: await Promise.all(snapshots.map((one) => this.sized(volume, migrated(instance, one)))),
       index: (isWanted) => this.describe(sent, isWanted),
     };
+  }
+
+  /** @throws Fault as {@link ownInstance} */
+  async requireHere({ instance }: SentInstance): Promise<void> {
+    await ownInstance(this.store, this.thisMember, instance.id);
   }
 
   /** Reads the source again: it may have been renamed or changed during the wait for the lock. */
