@@ -63,9 +63,7 @@ export class ManualFailover {
       return { plan: own, group: all, owner: node, isLost: !isReachable };
     });
     const { instance } = plan;
-    // Even a refusal would tell a tenant whether a path of the host exists.
-    const asker = may(caller, 'can_edit', SERVER) ? 'user' : 'nobody';
-    const choice = { member: member || undefined, isLost, obstacleOn: await this.failovers.askTargets([group], asker) };
+    const choice = { member: member || undefined, isLost, obstacleOn: await this.failovers.askTargets([group], 'user') };
     const target = this.store.readNow((view) => this.failovers.choose(view, plan, group, choice).node);
     if (isLost) this.store.readNow((view) => requireLeaseMs(view, owner));
     return this.operations.begin(caller, {

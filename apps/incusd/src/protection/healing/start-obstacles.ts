@@ -1,3 +1,4 @@
+import { relative } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { publicMessageOf } from '@incus/base/fault.js';
 import { isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
@@ -11,6 +12,9 @@ import { planReplication } from '@incus/db/repositories/replication/replication-
 import { unlessLate } from '@incus/drivers/host/lanes/unless-late.js';
 import { isPresent } from '@incus/drivers/host/lanes/files.js';
 import { isHostDataDisk } from '@incus/api/server/stack.js';
+import { allowedDiskParent } from '@incus/api/projects/project-restrictions.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { lacksDirectory } from '@incus/drivers/instance/lxc/volume-directories.js';
 import { DriverFactsService } from '../../instances/drivers/driver-facts.service.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { VolumeTrees } from '../replication/core/volume-trees.js';
@@ -39,13 +43,11 @@ function hostPathOf(device: ConfigMap): string | undefined {
 export const needsHostPaths = ({ expandedDevices }: InstanceRecord): boolean =>
   Object.values(expandedDevices).some((device) => hostPathOf(device) !== undefined);
 
-async function missingPath({ expandedDevices }: InstanceRecord, onlyData: boolean, advice: string): Promise<string | undefined> {
-  for (const [name, device] of Object.entries(expandedDevices)) {
-    const path = onlyData && !needsContent(device) ? undefined : hostPathOf(device);
-    if (path === undefined || (await unlessLate(path, isPresent))) continue;
-    return `It lacks ${quote(path)}, which the device ${quote(name)} needs${needsContent(device) ? `. ${advice}` : ''}`;
-  }
-  return undefined;
+/** Tells nothing about what is outside the allowed paths, or behind a link in them. A start creates no directory there. */
+async function wouldCreate(restrictions: ConfigMap, source: string): Promise<boolean> {
+  const parent = allowedDiskParent(restrictions, source);
+  if (parent === undefined) return false;
+  return parent === '' ? !(await isPresent(source)) : lacksDirectory(parent, relative(parent, source));
 }
 
 /** What the database does not know: whether this member really has what it needs to start the instances of other members. */
@@ -63,7 +65,7 @@ export class StartObstacles {
   async of(ids: readonly number[], onlyData = false): Promise<Record<string, string>> {
     const found: Record<string, string> = {};
     for (const instance of this.store.readNow((view) => ids.flatMap((id) => findInstanceById(view, id) ?? []))) {
-      const obstacle = await (onlyData ? missingPath(instance, true, this.advice) : this.obstacleOf(instance)).catch(publicMessageOf);
+      const obstacle = await (onlyData ? this.missingPath(instance, true) : this.obstacleOf(instance)).catch(publicMessageOf);
       if (obstacle !== undefined) found[instance.id] = obstacle;
     }
     return found;
@@ -78,7 +80,18 @@ export class StartObstacles {
   private async obstacleOf(instance: InstanceRecord): Promise<string | undefined> {
     for (const { type, pool } of Object.values(instance.expandedDevices)) if (type === 'disk' && pool) this.mounts.usable(pool);
     await this.drivers.requireType(instance.type);
-    return (await missingPath(instance, false, this.advice)) ?? this.missingTree(instance);
+    return (await this.missingPath(instance, false)) ?? this.missingTree(instance);
+  }
+
+  private async missingPath({ project, expandedDevices }: InstanceRecord, onlyData: boolean): Promise<string | undefined> {
+    const { config } = this.store.readNow((view) => getProject(view, project));
+    const isMissing = async (path: string): Promise<boolean> => (onlyData ? wouldCreate(config, path) : !(await isPresent(path)));
+    for (const [name, device] of Object.entries(expandedDevices)) {
+      const path = onlyData && !needsContent(device) ? undefined : hostPathOf(device);
+      if (path === undefined || !(await unlessLate(path, isMissing))) continue;
+      return `It lacks ${quote(path)}, which the device ${quote(name)} needs${needsContent(device) ? `. ${this.advice}` : ''}`;
+    }
+    return undefined;
   }
 
   private async missingTree(instance: InstanceRecord): Promise<string | undefined> {

@@ -17,9 +17,8 @@ export type ObstacleLookup = (nodeId: number, instanceId: number) => string | un
  * - `tenant`: the same, but no member is asked about an instance that needs its paths. Even a status would tell whether they exist.
  * - `healing`: a member that does not answer is an obstacle only where the start could create a directory.
  * - `user`: only such directories count. A user may rescue an instance, and change its devices afterwards.
- * - `nobody`: no member is asked.
  */
-export type Asker = 'status' | 'tenant' | 'healing' | 'user' | 'nobody';
+export type Asker = 'status' | 'tenant' | 'healing' | 'user';
 
 /** Asks members whether they could start what a failover would give them. The failover and its status both do. */
 @Injectable()
@@ -48,7 +47,7 @@ export class TargetObstacles {
   async on(target: NodeRecord, instances: readonly InstanceRecord[], asker: Asker): Promise<Readonly<Record<string, string>>> {
     const onlyData = asker === 'user';
     // Release 0.3.0 ignores `only_data`, and has no option that accepts an empty directory.
-    if (asker === 'nobody' || (onlyData && !this.peers.gate.has('stackData'))) return {};
+    if (onlyData && !this.peers.gate.has('stackData')) return {};
     const asked = instances.filter((one) => (onlyData ? createsDirectories(one) : asker !== 'tenant' || !needsHostPaths(one)));
     if (asked.length === 0) return {};
     try {

@@ -26,6 +26,27 @@ export async function openCreating(volume: string, path: string, ownership: Owne
   return directory;
 }
 
+/** Whether `volume` or a directory on the way to `path` is missing. False if a link or a file comes first. */
+export async function lacksDirectory(volume: string, path: string): Promise<boolean> {
+  try {
+    let directory = await open(volume, constants.O_RDONLY | constants.O_DIRECTORY);
+    for (const name of path.split('/').filter((step) => step !== '')) {
+      const parent = directory;
+      try {
+        directory = await openDirectory(entryOf(parent, name));
+      } finally {
+        await parent.close();
+      }
+    }
+    await directory.close();
+    return false;
+  } catch (error) {
+    const { code = '' } = error as NodeJS.ErrnoException;
+    if (!['ENOENT', 'ENOTDIR', 'ELOOP'].includes(code)) throw error;
+    return code === 'ENOENT';
+  }
+}
+
 async function created(path: string, ownership: Ownership): Promise<FileHandle> {
   // Two containers that share the volume may start together.
   await mkdir(path, { mode: 0o700, recursive: true });
