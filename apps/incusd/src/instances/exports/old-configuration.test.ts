@@ -1,12 +1,15 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
+import { LiveUpdate } from '../update/live-update.service.js';
+import { DependentMoves } from '../../storage/dependents/dependent-moves.js';
 
 const VOLUMES = 'storage-pools/pool/volumes/custom';
 
@@ -228,6 +231,57 @@ test('after its move, a snapshot gets the volume that follows it, but none that 
   await must('PUT', 'instances/ahead?project=later', { restore: 's' });
   const { devices } = await show('ahead?project=later');
   expect(names.map((name) => devices[name]?.['source'])).toEqual(['created (deleted)', 'renamed (deleted)', 'follows']);
+});
+
+test('after further moves, a snapshot gets its own volume and no namesake', async () => {
+  for (const name of ['second', 'third']) await must('POST', 'projects', { name, config: { 'features.profiles': 'false' } });
+  const names = ['comes', 'waits', 'joins'];
+  for (const name of names) await must('POST', VOLUMES, { name });
+  for (const name of ['comes', 'waits']) await must('POST', `${VOLUMES}?project=third`, { name });
+  await createWithSnapshot('far', Object.fromEntries(names.map((name) => [name, { ...disk(name), path: `/${name}` }])));
+  await setDevices('far', {});
+
+  await must('POST', 'instances/far', { migration: true, project: 'second' });
+  await must('POST', `${VOLUMES}/comes?project=third`, { name: 'comes', pool: 'pool', project: 'second' });
+  await must('POST', `${VOLUMES}/joins`, { name: 'joins', pool: 'pool', project: 'third' });
+  await must('POST', 'instances/far?project=second', { migration: true, project: 'third' });
+  const { devices } = await show('far/snapshots/s?project=third');
+  expect(names.map((name) => devices[name]?.['source'])).toEqual(['comes (deleted)', 'waits (deleted)', 'joins']);
+});
+
+/** The request comes from outside the locks of the change that calls the result. */
+const renaming = (path: string, name: string): (() => Promise<unknown>) => AsyncLocalStorage.bind(() => must('POST', path, { name }));
+
+function duringNextUpdate(rename: () => Promise<unknown>): void {
+  const live = slice.get(LiveUpdate);
+  jest.spyOn(live, 'apply').mockImplementationOnce((...args) => rename().then(() => live.apply(...args)));
+}
+
+test('an edit and a restore follow a volume or network that is renamed during them', async () => {
+  await must('POST', VOLUMES, { name: 'busy1' });
+  await network('busy1');
+  await createWithSnapshot('busy', { data: disk('busy1/dir'), eth0: { type: 'nic', network: 'busy1' } });
+  duringNextUpdate(renaming(`${VOLUMES}/busy1`, 'busy2'));
+  await setDevices('busy', { data: disk('busy1/dir') });
+  expect((await show('busy')).devices).toEqual({ data: disk('busy2/dir') });
+
+  await setDevices('busy', {});
+  const renames = [renaming(`${VOLUMES}/busy2`, 'busy3'), renaming('networks/busy1', 'busy3')];
+  duringNextUpdate(() => Promise.all(renames.map((rename) => rename())));
+  expect(await restore('busy')).toEqual({ error: '', warning: '' });
+  expect((await show('busy')).devices).toEqual({ data: disk('busy3/dir'), eth0: { type: 'nic', network: 'busy3' } });
+});
+
+test.each(['false', 'true'])('a move follows a volume with dependent=%s that is renamed during it', async (dependent) => {
+  const name = `moving-${dependent}`;
+  await must('POST', 'projects', { name, config: { 'features.profiles': 'false', 'features.storage.volumes': dependent } });
+  await must('POST', VOLUMES, { name });
+  await createWithSnapshot(name, { data: { ...disk(name), dependent } });
+  const moves = slice.get(DependentMoves);
+  const rename = renaming(`${VOLUMES}/${name}`, `${name}-2`);
+  jest.spyOn(moves, 'run').mockImplementationOnce((...args) => rename().then(() => moves.run(...args)));
+  await must('POST', `instances/${name}`, { migration: true, project: name });
+  expect((await show(`${name}?project=${name}`)).devices['data']?.['source']).toBe(`${name}-2`);
 });
 
 test('a deletion that waits behind the rename of its snapshot leaves the renamed snapshot', async () => {

@@ -15,6 +15,7 @@ import { ChangeRunner } from '../../core/changes/change-runner.js';
 import { effect } from '../../core/changes/participant.js';
 import { InstanceVolumeTransfers } from '../../storage/instance-volumes/instance-volume-transfers.port.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
+import { withRenames } from '../core/renamed-references.js';
 
 /** Carries out a rebuild. The new files are unpacked into a temporary volume first. The old ones are kept until the rows are committed. */
 @Injectable()
@@ -39,7 +40,7 @@ export class RebuildWriter {
     const { instance, after, volume } = plan;
     const records = [{ kind: 'instance-restore', volume, generation: after.config['volatile.uuid.generation'] ?? '' }] as const;
     const rows = async (tx: Tx): Promise<void> => {
-      await updateInstance(tx, instance.id, effectiveProject(tx, instance.project, 'profiles'), after);
+      await updateInstance(tx, instance.id, effectiveProject(tx, instance.project, 'profiles'), withRenames(tx, instance, after));
       await setInstanceStateful(tx, instance.id, false);
       tx.emit(eventOf(caller, 'instance-updated', instance));
     };

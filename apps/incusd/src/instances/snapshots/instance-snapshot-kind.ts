@@ -33,6 +33,7 @@ import { dependentDisks } from '@incus/api/devices/devices.js';
 import { instancesWithKey } from '@incus/db/repositories/instances/member-instances.js';
 import type { JournalRecord } from '../../core/changes/records.js';
 import type { InstanceVolume } from '../../storage/instance-volumes/instance-volumes.port.js';
+import { withRenames } from '../core/renamed-references.js';
 
 /** The parts of a snapshot that are specific to instances. */
 @Injectable()
@@ -120,7 +121,7 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
     instance: InstanceRecord,
     { name, createdAt, expiresAt, stateful }: WantedSnapshot & Pick<StoredSnapshot, 'createdAt'>,
   ): Promise<void> {
-    const { id: instanceId, devices, description } = instance;
+    const { id: instanceId, devices, description } = withRenames(tx, instance, instance);
     const config = { ...instance.config, 'volatile.uuid.generation': instance.config['volatile.uuid'] ?? '' };
     await insertInstanceSnapshot(tx, { instanceId, name, createdAt, expiresAt, stateful, description, config, devices });
     await this.volumes.insertRow(tx, this.specs.volumeOf(instance), name, createdAt);

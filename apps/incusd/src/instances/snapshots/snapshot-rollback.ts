@@ -5,6 +5,7 @@ import { effectiveProject } from '@incus/db/repositories/projects/projects.repos
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import type { Tx } from '@incus/db/store/store.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
+import { findInstanceSnapshot } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import type { Caller } from '../../core/access/caller.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { eventOf } from '../core/instance-events.js';
@@ -15,6 +16,8 @@ import type { RestorePlan } from './restore-planner.js';
 import { ChangeRunner } from '../../core/changes/change-runner.js';
 import { type Change, effect } from '../../core/changes/participant.js';
 import type { Step } from '../../core/changes/step.js';
+import { followRenames, withRenames } from '../core/renamed-references.js';
+import { instanceById } from '../update/instance-by-id.js';
 
 /**
  * Restores the files, configuration and devices of a stopped instance. The old files are kept until the rows are committed. After a
@@ -70,8 +73,10 @@ export class SnapshotRollback {
       if (keepsSize) await this.live.resizeRoot(instance, restored, undo);
       await this.volumes.requireCountedSize(this.specs.volumeOf(restored));
     };
+    let stored = restored;
     const rows = async (tx: Tx): Promise<void> => {
-      await updateInstance(tx, instance.id, effectiveProject(tx, instance.project, 'profiles'), restored);
+      await updateInstance(tx, instance.id, effectiveProject(tx, instance.project, 'profiles'), withPresentNames(tx, change, restored));
+      stored = instanceById(tx, instance.id);
       await content.rows(tx);
     };
     await this.changes.runFor(change, [
@@ -81,8 +86,19 @@ export class SnapshotRollback {
       { apply: resize },
     ]);
     await this.sizes.reconcileRoot(instance.id, { overrides: true });
-    await this.live.reattach(instance, restored);
+    await this.live.reattach(instance, stored);
   }
+}
+
+function withPresentNames(
+  tx: Tx,
+  { object, from }: Change<'instance', 'restore'>,
+  restored: RestorePlan['restored'],
+): RestorePlan['restored'] {
+  const content = withRenames(tx, object, restored);
+  if (from === undefined) return content;
+  const { name, devices } = from.snapshot;
+  return { ...content, devices: followRenames(content.devices, devices, findInstanceSnapshot(tx, object.id, name)?.devices) };
 }
 
 function restoreOf(caller: Caller, { instance, restored, snapshot }: RestorePlan, signal: AbortSignal): Change<'instance', 'restore'> {

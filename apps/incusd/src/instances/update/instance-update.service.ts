@@ -22,6 +22,7 @@ import { Balloons } from '../guest/balloons.js';
 import { GuestEvents } from '../guest/guest-events.js';
 import { configChanges, READY_KEY, withCloudInitId, withVolatile } from '../spec/volatile-keys.js';
 import { HostPaths } from '../devices/host-paths.js';
+import { withRenames } from '../core/renamed-references.js';
 import { editedInstance } from './edited-instance.js';
 import { instanceById } from './instance-by-id.js';
 import { LiveUpdate } from './live-update.service.js';
@@ -115,7 +116,7 @@ export class InstanceUpdateService {
       );
       const content = { ...complete, config: { ...complete.config, ...Object.fromEntries(news) } };
       isReady = isTrue(content.config[READY_KEY]);
-      await updateInstance(tx, before.id, effectiveProject(tx, before.project, 'profiles'), content);
+      await updateInstance(tx, before.id, effectiveProject(tx, before.project, 'profiles'), withRenames(tx, before, content));
       tx.emit(event);
     });
     this.runtime.setReady(before.id, isReady);

@@ -59,7 +59,8 @@ export class InstanceMoves implements InstanceMover {
    * @throws Fault. The instance is then back where it was, and runs if it ran before.
    */
   move(caller: Caller | undefined, given: Pick<InstanceRecord, 'id' | 'name'>, toMember: string, options: MoveOptions = {}): Promise<void> {
-    return this.runtime.moving(given.id, () => this.moveNow(caller, given, toMember, options));
+    const move = (): Promise<void> => this.moveNow(caller, given, toMember, options);
+    return this.runtime.moving(given.id, () => this.checks.againAfterRename(given.id, options, move));
   }
 
   private async moveNow(

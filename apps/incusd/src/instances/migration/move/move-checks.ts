@@ -16,6 +16,7 @@ import { SpecBuilder } from '../../spec/spec-builder.js';
 import { LiveMoves } from '../live/live-moves.service.js';
 import { type MoveOptions, moveOf } from './move-planner.js';
 import { Participants } from '../../../core/changes/participants.js';
+import { againAfterRename } from '../../core/renamed-references.js';
 
 /** Refuses moves that cannot work, before the instance is stopped or anything is copied. */
 @Injectable()
@@ -30,6 +31,10 @@ export class MoveChecks {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(Participants) private readonly participants: Participants,
   ) {}
+
+  againAfterRename(id: number, { signal }: MoveOptions, move: () => Promise<void>): Promise<void> {
+    return againAfterRename(this.store, [id], signal, move);
+  }
 
   /** @throws Fault `invalid` for a request that needs a stopped instance */
   checkRequest(instance: InstanceRecord, post: InstancePost, target: string, newName: string): void {

@@ -3,6 +3,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { beginMove, callOffMove, commitMove } from '@incus/db/repositories/instances/instance-moves.repository.js';
 import {
   deleteInstanceSnapshot,
+  findInstanceSnapshotById,
   listInstanceSnapshots,
   setSnapshotDevices,
 } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
@@ -16,6 +17,7 @@ import { eventOf } from '../../core/instance-events.js';
 import { requireMovePlacement } from '../../core/placement-rules.js';
 import { type PlannedMove, moveOf } from './move-planner.js';
 import { Participants } from '../../../core/changes/participants.js';
+import { followRenames, withRenames } from '../../core/renamed-references.js';
 
 /** The transactions of a move. Committing a move and calling it off delete the same row, so only one of them succeeds. */
 @Injectable()
@@ -51,11 +53,13 @@ export class MoveRecords {
     before?: (tx: Tx) => unknown,
   ): Promise<void> {
     const { from, to } = plan;
-    const after = withConfig(plan.after, changes);
+    const after = withRenames(tx, instance, withConfig(plan.after, changes));
     const kept = new Set(plan.snapshots.map((snapshot) => snapshot.id));
     requireMovePlacement(tx, { before: instance, after, isScheduled: plan.isScheduled }, move.targetNodeId);
     // First, because the move of a dependent volume then changes the disks of these snapshots.
-    if (to.pool !== from.pool) for (const { id, devices } of plan.snapshots) setSnapshotDevices(tx, id, devices);
+    if (to.pool !== from.pool)
+      for (const { id, devices } of plan.snapshots)
+        setSnapshotDevices(tx, id, followRenames(devices, devices, findInstanceSnapshotById(tx, id)?.devices));
     await before?.(tx);
     await this.participants.writeRows(tx, moveOf(caller, instance, { ...to, nodeId: move.targetNodeId }, kept.size > 0));
     for (const { id, name } of listInstanceSnapshots(tx, instance.id)) {

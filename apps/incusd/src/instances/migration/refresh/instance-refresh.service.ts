@@ -37,6 +37,7 @@ import type { Undo } from '@incus/base/undo.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { LiveUpdate } from '../../update/live-update.service.js';
+import { withRenames } from '../../core/renamed-references.js';
 import type { RefreshPlan } from './refresh-planner.js';
 
 /** A snapshot that a refreshed instance gets. */
@@ -115,7 +116,8 @@ export class InstanceRefresh {
     const after = refreshed ?? instance;
     const generation = randomUUID();
     const rows = async (tx: Tx): Promise<void> => {
-      if (refreshed !== undefined) await updateInstance(tx, instance.id, effectiveProject(tx, instance.project, 'profiles'), refreshed);
+      if (refreshed !== undefined)
+        await updateInstance(tx, instance.id, effectiveProject(tx, instance.project, 'profiles'), withRenames(tx, instance, refreshed));
       patchInstanceConfig(tx, instance.id, { ...keys, 'volatile.uuid.generation': generation });
       // The saved state belongs to the replaced disk.
       await setInstanceStateful(tx, instance.id, false);

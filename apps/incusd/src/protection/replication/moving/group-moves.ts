@@ -16,6 +16,7 @@ import { afterRestart } from '../../../instances/lifecycle/failed-restart.js';
 import { isUnanswered } from '../../../core/member/unanswered.js';
 import { nested } from '../../../storage/core/nested.js';
 import { planOn } from '../core/own-plan.js';
+import { againAfterRename } from '../../../instances/core/renamed-references.js';
 import { CopyMoves } from './copy-moves.js';
 import { GroupStop } from './group-stop.js';
 
@@ -37,7 +38,7 @@ export class GroupMoves {
     return nested(
       ids,
       (id, inner) => this.runtime.moving(id, inner),
-      () => this.moveNow(caller, group, target, signal),
+      () => againAfterRename(this.store, ids, signal, () => this.moveNow(caller, group, target, signal)),
     );
   }
 
