@@ -14,6 +14,7 @@ import { StoreOf } from '../../core/store.port.js';
 import { WarningsService } from '../../core/warnings/warnings.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { isStartProtected } from '../core/security-keys.js';
+import { isMeantToRun } from '../core/meant-to-run.js';
 import { InstanceRestartService } from './instance-restart.service.js';
 import { PowerQueue } from './power-queue.js';
 import { type StopRecord, StopRecords } from './stop-records.js';
@@ -185,5 +186,3 @@ export class PolicyRestarts {
     return this.store.readNow((view) => findInstanceById(view, id));
   }
 }
-
-const isMeantToRun = ({ config }: InstanceRecord): boolean => config['volatile.last_state.power'] === 'RUNNING';

@@ -5,6 +5,7 @@ import type { View } from '@incus/db/store/store.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { overlap, type PublishedPorts, publishedPorts } from '../devices/proxy/published-ports.js';
 import { membersWithAddresses } from '../devices/nic/nic-conflicts.js';
+import { isMeantToRun } from '../core/meant-to-run.js';
 
 /** NAT binds no port, so it keeps no instance from starting. */
 const boundPorts = (devices: DevicesMap): PublishedPorts[] => publishedPorts(devices).filter(({ options }) => !isTrue(options['nat']));
@@ -23,8 +24,6 @@ export function membersWithPorts(view: View, devices: DevicesMap, ownId?: number
   }
   return reasons;
 }
-
-const isMeantToRun = ({ config }: InstanceRecord): boolean => config['volatile.last_state.power'] === 'RUNNING';
 
 /** The members on which a port or an address of it is claimed. None for an instance that is to stay stopped. */
 export function portObstacles(view: View, instance: InstanceRecord): Map<string, string> {

@@ -7,6 +7,7 @@ import { isEntityMissing } from '@incus/db/repositories/server/missing-entities.
 import { listWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { DEFAULT_PROJECT } from '../../core/access/caller.js';
+import { isMeantToRun } from '../../instances/core/meant-to-run.js';
 import { isFinding, warningFinding } from './checks/warnings.js';
 import type { ClusterFacts } from './facts/cluster-facts.js';
 
@@ -50,8 +51,6 @@ const isOf =
   ({ project, name }: Pick<InstanceRecord, 'project' | 'name'>): boolean =>
     project === instance.project && name === instance.name;
 
-const isStarted = ({ config }: InstanceRecord): boolean => config['volatile.last_state.power'] === 'RUNNING';
-
 function ofInstance(facts: ClusterFacts, check: string, instance: InstanceRecord): FindingEnd {
   switch (check) {
     case 'instance':
@@ -64,7 +63,7 @@ function ofInstance(facts: ClusterFacts, check: string, instance: InstanceRecord
       return facts.repositoryBackups.jobs.some(isOf(instance)) ? RESOLVED : TURNED_OFF;
     case 'snapshot':
       if (!instance.expandedConfig['snapshots.schedule']) return TURNED_OFF;
-      return isStarted(instance) ? RESOLVED : STOPPED;
+      return isMeantToRun(instance) ? RESOLVED : STOPPED;
     default:
       return RESOLVED;
   }
@@ -76,7 +75,7 @@ function ofGuest({ members, self }: ClusterFacts, instance: InstanceRecord): Fin
   if (answer?.kind !== 'facts') return OPEN;
   const { instances, unhealthy, unproven = [] } = answer.facts;
   if ([...instances, ...unhealthy].some(isOf(instance)) || unproven.includes(instance.id)) return OPEN;
-  return isStarted(instance) ? RESOLVED : STOPPED;
+  return isMeantToRun(instance) ? RESOLVED : STOPPED;
 }
 
 /** The check says nothing about a target whose member is silent. */

@@ -62,9 +62,6 @@ export function inGroups<Item extends { readonly instance: { readonly id: number
 
 export const idsOf = (instances: readonly { readonly id: number }[]): number[] => instances.map(({ id }) => id);
 
-/** It runs, or a lost member, a move or its restart policy has interrupted it. */
-export const isMeantToRun = ({ config }: InstanceRecord): boolean => config['volatile.last_state.power'] === 'RUNNING';
-
 /** @throws Fault `forbidden` unless the caller may move each of them */
 export function demandMoves(view: View, caller: Caller, instances: readonly InstanceRecord[]): void {
   for (const { project, name } of instances) {

@@ -11,9 +11,10 @@ import type { View } from '@incus/db/store/store.types.js';
 import { isFalse, quote } from '@incus/api/values/go-text.js';
 import { isHostDataDisk } from '@incus/api/server/stack.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
-import { groupOf, idsOf, inGroups, isMeantToRun } from '../../projects/sets/workload-groups.js';
+import { groupOf, idsOf, inGroups } from '../../projects/sets/workload-groups.js';
 import { mountsOf } from '../../projects/sets/workloads.js';
 import { staysWithMember } from '../replication/core/replication-status.js';
+import { isMeantToRun } from '../../instances/core/meant-to-run.js';
 import { holdersOf } from './copy-holders.js';
 
 /** In the order in which they start. */

@@ -14,7 +14,7 @@ import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { GuestLeases } from '../replication/core/guest-leases.js';
 import { StoreOf } from '../../core/store.port.js';
-import { isMeantToRun } from '../../projects/sets/workload-groups.js';
+import { isMeantToRun } from '../../instances/core/meant-to-run.js';
 import { holdersOf } from './copy-holders.js';
 import { sharedInstances } from './shared-roots.js';
 import { volumesAllow, withSharers } from './required-instances.js';

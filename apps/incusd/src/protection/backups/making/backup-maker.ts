@@ -28,7 +28,8 @@ import { ensureBackupJob, updateBackupJob } from '@incus/db/repositories/backups
 import { insertBackupRecord } from '@incus/db/repositories/backups/backup-records.repository.js';
 import { listSeriesHolders, noteBackupOfSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
 import { pastMs } from '@incus/base/clock.js';
-import { hostMountsOn, leftOutText } from '../core/host-data.js';
+import { leftOutText } from '../core/host-data.js';
+import { hostMountsOn } from '../../../projects/sets/host-mounts.js';
 import { BucketBackups } from './bucket-backups.js';
 import { hostMembers } from './host-members.js';
 

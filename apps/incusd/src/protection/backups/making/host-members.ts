@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { basename, resolve } from 'node:path';
+import { basename } from 'node:path';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { realpath, stat } from '@incus/drivers/host/lanes/files.js';
 import { mountPointsBelow } from '@incus/drivers/host/disks/mount.js';
@@ -7,7 +7,7 @@ import type { Subject } from '../core/subjects.js';
 import type { Mount } from '../../../projects/sets/workloads.js';
 import type { WorkOrder } from '../core/work-order.js';
 import { listContents } from '../core/repository-contents.js';
-import { hasLinkBetween, isAtOrBelow, isRedirected, sourceOf } from '../core/host-data.js';
+import { hasLinkBetween, isRedirected, sourceOf, writersOf } from '../../../projects/sets/host-mounts.js';
 import type { Member, SetPlan } from './set-plan.js';
 
 /** Looks at the host paths of a set. One that does not exist is left out, and so is a file system or a mounted link below one. */
@@ -28,9 +28,8 @@ export async function hostMembers(
     }
     const real = await realpath(path);
     leftOut.push(...(await mountPointsBelow(real)).filter((point) => point !== real));
-    for (const source of new Set(mounts.map(sourceOf))) if (await hasLinkBetween(path, source)) leftOut.push(source);
-    const overlaps = (source: string): boolean => isAtOrBelow(source, path) || isAtOrBelow(path, resolve(source));
-    const writers = ofMember.filter((mount) => mount.isWritable && overlaps(sourceOf(mount))).map(({ instance }) => instance);
+    for (const source of new Set(mounts.map(({ disk }) => sourceOf(disk)))) if (await hasLinkBetween(path, source)) leftOut.push(source);
+    const writers = writersOf(path, ofMember).map(({ instance }) => instance);
     const digest = createHash('sha256').update(`${subject.nodeId} ${path}`).digest('hex').slice(0, 8);
     const host = { path, writers, isFile: found.isFile(), name: `${basename(path).replace(/\W/g, '').slice(0, 32) || 'path'}-${digest}` };
     const series = `${encodeURIComponent(subject.project)}/${host.name}@host`;

@@ -8,11 +8,12 @@ import { hasDisk, instanceSubject, type Subject, volumeSubject } from '../core/s
 import type { WorkOrder } from '../core/work-order.js';
 import { hasStackBackups, holdsStack, instancesOfSet, isInSet, mountsOfSet, volumesIn } from '../core/set-members.js';
 import { demandBackupsOf, isGiven, objectOf, requireGiven } from '../core/backup-rights.js';
-import { includedPaths, isAtOrBelow, sourceOf, uncoveredPaths } from '../core/host-data.js';
+import { includedPaths, uncoveredPaths } from '../core/host-data.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { may } from '../../../core/access/authorizer.js';
 import { stackSetOf } from '../../../projects/sets/stack-services.js';
 import { definitionLine } from '../core/stack-definition.js';
+import { isWithin, sourceOf } from '../../../projects/sets/host-mounts.js';
 
 /** An instance, a volume or a path of the host that is backed up. */
 export interface Member {
@@ -82,7 +83,7 @@ export function planSet(view: View, subject: Subject, order: Order): SetPlan<Pla
   const others = volumesIn(everywhere).filter(({ volume }) => !taken.some(({ id }) => id === volume.id));
   return {
     members: [...taken.map((one) => memberOf(view, order, volumeSubject(view, one), disksOf(one))), memberOf(view, order, subject)],
-    paths: new Map(paths.map((path) => [path, onHost.filter((mount) => isAtOrBelow(sourceOf(mount), path))])),
+    paths: new Map(paths.map((path) => [path, onHost.filter((mount) => isWithin(sourceOf(mount.disk), path))])),
     leftOut: [...others.map(({ volume }) => `${volume.pool}/${volume.name}`), ...uncoveredPaths(everywhere, paths)],
     stack: planStack(view, subject.instance, order),
   };

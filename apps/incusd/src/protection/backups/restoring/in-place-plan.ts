@@ -14,7 +14,8 @@ import type { Caller } from '../../../core/access/caller.js';
 import { instanceSubject, type Subject } from '../core/subjects.js';
 import { demand } from '../../../core/access/authorizer.js';
 import { objectOf } from '../core/backup-rights.js';
-import { hostMountsOn, includedPaths, isAtOrBelow, isRedirected, mountsPart, sourceOf } from '../core/host-data.js';
+import { includedPaths, mountsPart } from '../core/host-data.js';
+import { hostMountsOn, isRedirected, isWithin, sourceOf } from '../../../projects/sets/host-mounts.js';
 import { planVolumes, type VolumeStep, withVolumes } from './set-volumes.js';
 import { hostTargetOf, type PathSwap, planSwap } from './host-restores.js';
 import { describedInstance, describedVolume, fillFrom, partOf, type RestoreWork, servicesOfBackup } from './backup-reading.js';
@@ -112,7 +113,7 @@ async function planPaths(
     if (await isRedirected(path, everyone))
       throw invalid(`${path} leads through a symbolic link that an instance can change. Remove that link`);
     const others = everyone.filter(
-      (one) => isAtOrBelow(sourceOf(one), path) && !mounts.some(({ instance }) => instance.id === one.instance.id),
+      (one) => isWithin(sourceOf(one.disk), path) && !mounts.some(({ instance }) => instance.id === one.instance.id),
     );
     if (others.some(isOfRunning)) throw invalid(`A different instance uses ${path}. Stop it for a restore in place`);
     planned.push({ swap: await planSwap(path, part), source: partOf(found, part) });

@@ -8,8 +8,9 @@ import { holdersOf } from '../core/series.js';
 import { isScratch } from '../core/subjects.js';
 import { type JobPlan, listJobPlans, statusOf } from '../jobs/job-plans.js';
 import { mountsOf } from '../../../projects/sets/workloads.js';
-import { isAtOrBelow, uncoveredPaths } from '../core/host-data.js';
+import { uncoveredPaths } from '../core/host-data.js';
 import { volumesIn } from '../core/set-members.js';
+import { isWithin } from '../../../projects/sets/host-mounts.js';
 import { customVolumes, lostObjects } from './lost-content.js';
 import { type FoundBackup, recoverySteps } from './recovery-steps.js';
 
@@ -84,7 +85,7 @@ export function outlookOf(view: View, listings: readonly Listing[], nowMs: numbe
         const held = new Set(backup?.volumes?.map(({ series }) => listed?.holders.get(series)?.id));
         const mounts = key.kind === 'instance' && backup !== undefined ? (attached.get(key.id) ?? []) : [];
         const paths = backup?.volumes?.flatMap(({ path }) => path ?? []) ?? [];
-        const below = (backup?.left_out ?? []).filter((name) => name.startsWith('/') && paths.some((path) => isAtOrBelow(name, path)));
+        const below = (backup?.left_out ?? []).filter((name) => name.startsWith('/') && paths.some((path) => isWithin(name, path)));
         return [
           {
             ...{ repository, problem, ...(problem === '' ? { restorableTo: backup?.created_at, backup: backup?.id } : NO_POINT) },

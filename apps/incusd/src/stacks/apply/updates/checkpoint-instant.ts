@@ -8,10 +8,11 @@ import type { HeldSet } from '../../../projects/sets/held-set.js';
 import type { Run } from '../../../projects/sets/stack-operations.js';
 import type { Service } from '../../../projects/sets/stack-services.js';
 import { startSteps, stopStep } from '../kinds/instance-steps.js';
+import { overlap, sourceOf } from '../../../projects/sets/host-mounts.js';
 import { isRunning, type Observed, observe } from './checkpoint-objects.js';
 import { forAll, freeze, takeSnapshot, thaw } from './checkpoint-requests.js';
 import { CheckpointTasks } from './checkpoint-tasks.js';
-import { coverOf, memberOf, overlap, sourceOf, writableMounts } from './covered-mounts.js';
+import { coverOf, memberOf, writableMounts } from './covered-mounts.js';
 import { isStoppedBy, savesAtStop, withFollowers } from './stopped-services.js';
 
 interface Order {

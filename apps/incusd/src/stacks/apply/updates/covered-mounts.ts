@@ -1,27 +1,16 @@
 /** Which mounts of a stack a checkpoint covers. */
-import { resolve } from 'node:path';
 import type { ApplyObject } from '@incus/api/server/apply.js';
 import { isHostDataDisk } from '@incus/api/server/stack.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { instancesWithHostSources } from '@incus/db/repositories/instances/member-instances.js';
 import type { Checkpoint } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { type Mount, mountsOf } from '../../../projects/sets/workloads.js';
+import { hostMountsOn, isWithin, mayReachHost, outermost, sourceOf, writersOf } from '../../../projects/sets/host-mounts.js';
 
-export const isWithin = (path: string, directory: string): boolean => `${path}/`.startsWith(directory === '/' ? '/' : `${directory}/`);
-
-export const overlap = (a: string, b: string): boolean => isWithin(a, b) || isWithin(b, a);
-
-/** Without those that lie in a different one. */
-export const outermost = (paths: readonly string[]): string[] =>
-  [...new Set(paths)].filter((path) => !paths.some((other) => other !== path && isWithin(path, other)));
-
-export const sourceOf = ({ source = '' }: ConfigMap): string => (source.startsWith('/') ? resolve(source) : source);
-
-export const writableHostDisks = (devices: DevicesMap): ConfigMap[] =>
+const writableHostDisks = (devices: DevicesMap): ConfigMap[] =>
   Object.values(devices).filter((disk) => isHostDataDisk(disk) && !isTrue(disk['readonly']));
 
 export const writableMounts = (view: View, services: readonly InstanceRecord[]): Mount[] =>
@@ -80,11 +69,9 @@ export function hostPathChoices(
 /** A rollback replaces files as root, also those that the guest may not write. No limit counts its copies. */
 export function hostPathObstacle(view: View, services: readonly InstanceRecord[], source: string): string | undefined {
   const projects = services.map(({ project }) => getProject(view, project).config);
-  if (projects.some((config) => isTrue(config['restricted']))) return 'the project is restricted';
+  if (services.some(({ project }) => !mayReachHost(view, project))) return 'the project is restricted';
   if (projects.some((config) => config['limits.disk'])) return 'the project has limits.disk';
-  const others = instancesWithHostSources(view, memberOf(services)).filter(({ id }) => !services.some((service) => service.id === id));
-  const isShared = others
-    .flatMap(({ expandedDevices }) => writableHostDisks(expandedDevices))
-    .some((disk) => overlap(sourceOf(disk), source));
+  const writers = writersOf(source, hostMountsOn(view, memberOf(services)));
+  const isShared = writers.some(({ instance }) => !services.some(({ id }) => id === instance.id));
   return isShared ? 'an instance outside the stack can write to it' : undefined;
 }

@@ -2,7 +2,6 @@ import { dirname, join } from 'node:path';
 import { Injectable } from '@nestjs/common';
 import { conflict } from '@incus/base/fault.js';
 import { formatByteSize } from '@incus/api/values/units.js';
-import { instancesWithHostSources } from '@incus/db/repositories/instances/member-instances.js';
 import { findAppliedSetById, type KeptPath } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { mountPointsBelow } from '@incus/drivers/host/disks/mount.js';
@@ -16,7 +15,7 @@ import { Settings } from '../../../core/config/settings.js';
 import type { CheckpointTask } from '../../../core/member/checkpoint-task.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { StoreOf } from '../../../core/store.port.js';
-import { isWithin, overlap, sourceOf, writableHostDisks } from './covered-mounts.js';
+import { hostMountsOn, isRedirected, overlap } from '../../../projects/sets/host-mounts.js';
 
 /** Left free for the database, which is on the same disk. */
 const SPARE_BYTES = 256 * 1024 ** 2;
@@ -42,7 +41,8 @@ export class HostPathCopies {
     try {
       const path = await ifPresent(realpath(source));
       if (path === undefined) return { source, path: source, obstacle: 'it does not exist yet' };
-      const isPlanted = path !== source && (await this.passesGuestLink(source));
+      const mounts = this.store.readNow((view) => hostMountsOn(view, this.thisMember.id));
+      const isPlanted = path !== source && (await isRedirected(source, mounts));
       return {
         source,
         path,
@@ -113,14 +113,6 @@ export class HostPathCopies {
       const { open, last } = (await this.store.read((view) => findAppliedSetById(view, Number(set))))?.checkpoints ?? {};
       if (open?.snapshot !== snapshot && last?.snapshot !== snapshot) await this.remove({ set: Number(set), snapshot });
     }
-  }
-
-  private async passesGuestLink(source: string): Promise<boolean> {
-    const instances = this.store.readNow((view) => instancesWithHostSources(view, this.thisMember.id));
-    const written = instances.flatMap(({ expandedDevices }) => writableHostDisks(expandedDevices)).map(sourceOf);
-    for (let path = source; written.some((directory) => path !== '/' && isWithin(dirname(path), directory)); path = dirname(path))
-      if ((await lstat(path)).isSymbolicLink()) return true;
-    return false;
   }
 
   private async obstacleTo(path: string): Promise<string | undefined> {

@@ -13,7 +13,8 @@ import { markPrefix, nameOf, objectUrl } from '../../../projects/sets/object-nam
 import { mayRequest } from '../../../projects/sets/request-rights.js';
 import { objectsOfSets, type SetObject } from '../../../projects/sets/set-objects.js';
 import type { Mount } from '../../../projects/sets/workloads.js';
-import { hostPathChoices, mountTitle, sourceOf, writableMounts } from './covered-mounts.js';
+import { sourceOf } from '../../../projects/sets/host-mounts.js';
+import { hostPathChoices, mountTitle, writableMounts } from './covered-mounts.js';
 import { CHECKPOINT_KEY, isStoppedBy, savesAtStop } from './stopped-services.js';
 
 export interface UpdateScope {
