@@ -1,6 +1,6 @@
 /** Ends the daemon after each step of each kind of workflow, and checks what the next daemon makes of it. */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { Stack } from '@incus/api/server/stack.js';
@@ -31,6 +31,8 @@ let slice: DaemonSlice;
 
 const done = async (answer: Promise<Answer>): Promise<void> => expect(await slice.outcome(await answer)).toBe('');
 const table = (): string => join(slice.dir, 'storage-pools/pool/custom/default_data/table');
+/** The slice may be in `/dev/shm`, where a restore does not write. */
+const hostDirectory = (): string => join('/tmp', `${basename(slice.dir)}-host`);
 const stepsOf = (name: KindName): WorkflowKind['steps'] => workflowKinds(slice)[name].steps;
 
 function apply(release: string): Promise<Answer> {
@@ -65,8 +67,8 @@ async function outcome(): Promise<object> {
 
 const AS_CREATED = { status: 'Running', instances: ['db 100'], volumes: [`${VOLUMES}/data`], hasCheckpoint: false, data: 'orders' };
 
-/** A move needs a cluster: see `test/system/stack-workflows.test.ts`. */
-const SCENARIOS: Record<Exclude<KindName, 'move'>, Scenario> = {
+/** A move needs a cluster: see `test/system/stack-workflows.test.ts`. The restore of a stack has its own test below. */
+const SCENARIOS: Record<Exclude<KindName, 'move' | 'stackRestore'>, Scenario> = {
   apply: {
     begin: () => apply('200'),
     expected: (step) => (step === 'commit' ? { instances: ['db 200'], hasCheckpoint: true } : {}),
@@ -125,7 +127,7 @@ beforeEach(async () => {
 
 afterEach(async () => {
   await slice.dispose();
-  rmSync(`${slice.dir}-vault`, { recursive: true, force: true });
+  for (const path of [`${slice.dir}-vault`, hostDirectory()]) rmSync(path, { recursive: true, force: true });
 });
 
 test.each(Object.entries(SCENARIOS))('%s ends whole after a crash at each step', async (name, { prepare, begin, expected }) => {
@@ -135,6 +137,33 @@ test.each(Object.entries(SCENARIOS))('%s ends whole after a crash at each step',
     await crashAfter(step, begin);
     expect([step.name, await outcome()]).toEqual([step.name, { ...AS_CREATED, ...expected(step.name) }]);
   }
+});
+
+test('the restore of a stack is removed after a crash, except for a path that the user has replaced', async () => {
+  const host = hostDirectory();
+  const fill = (name: string): void => void mkdirSync(join(host, name, 'content'), { recursive: true });
+  for (const name of ['restored', 'replaced']) {
+    fill(name);
+    const disk = { type: 'disk', source: join(host, name), path: `/${name}`, 'source.backup': 'true' };
+    await slice.ok('PATCH', '/1.0/instances/db', { devices: { [name]: disk } });
+  }
+  await backUp();
+  const [backup] = await slice.ok<RepositoryBackup[]>('GET', `${VAULT}/backups?recursion=1&name=db`);
+  await done(slice.ask('DELETE', `${STACK}?volumes=true`));
+  rmSync(host, { recursive: true });
+
+  const step = stepsOf('stackRestore')[0]!;
+  const create = step.do.bind(step);
+  step.do = async (...args) => {
+    await create(...args);
+    await done(slice.ask('PUT', '/1.0/instances/db/state', { action: 'start' }));
+    renameSync(join(host, 'replaced'), join(host, 'aside'));
+    fill('replaced');
+  };
+  await crashAfter(step, () => slice.ask('POST', '/1.0/x-stacks', { repository: 'vault', backup: backup?.id }));
+  expect([await slice.ok('GET', '/1.0/instances'), await slice.ok('GET', VOLUMES)]).toEqual([[], []]);
+  const left = readdirSync(host, { recursive: true, encoding: 'utf8' });
+  expect(left.sort()).toEqual(['aside', 'aside/content', 'replaced', 'replaced/content', 'restored']);
 });
 
 test('a rollback that has stopped the services is finished', async () => {

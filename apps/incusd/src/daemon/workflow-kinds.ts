@@ -7,8 +7,9 @@ import { ImportWorkflow } from '../instances/imports/import-workflow.js';
 import { RollbackWorkflow } from '../stacks/rollback-workflow.js';
 import { StackMoves } from '../stacks/stack-moves.js';
 import type { WorkflowKind } from '../core/workflows/workflow-kind.js';
+import { StackRestores } from '../stacks/stack-restores.js';
 
-export type KindName = 'apply' | 'setTask' | 'rollback' | 'move' | 'drill' | 'restore' | 'import';
+export type KindName = 'apply' | 'setTask' | 'rollback' | 'move' | 'drill' | 'restore' | 'stackRestore' | 'import';
 
 /** Every kind of workflow. `workflow-kills.test.ts` needs a scenario for each. */
 export const workflowKinds = (nest: { get<T>(service: Type<T>): T }): Record<KindName, WorkflowKind> => ({
@@ -18,5 +19,6 @@ export const workflowKinds = (nest: { get<T>(service: Type<T>): T }): Record<Kin
   move: nest.get(StackMoves).kind,
   drill: nest.get(DrillWorkflow).kind,
   restore: nest.get(RestoreWorkflow).kind,
+  stackRestore: nest.get(StackRestores).kind,
   import: nest.get(ImportWorkflow).kind,
 });

@@ -4,7 +4,6 @@ import { STACK_SET_PREFIX, type StacksPost } from '@incus/api/server/stack.js';
 import { conflict, faultFrom, invalid } from '@incus/base/fault.js';
 import { APPLY_KEYS } from '@incus/api/server/apply.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { Undo } from '@incus/base/undo.js';
 import { listPortsOfInstance } from '@incus/db/repositories/networks/mesh.repository.js';
 import { findInstance, getInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Tx } from '@incus/db/store/store.types.js';
@@ -27,12 +26,30 @@ import { requireFreeName } from '../instances/create/new-instance-planner.js';
 import type { Place } from '../protection/backups/restoring/set-volumes.js';
 import { leftOutText } from '../protection/backups/core/host-data.js';
 import { describedNameOf } from '../projects/sets/set-marks.js';
-import { SetWorkflows } from './apply/run/set-workflows.js';
+import { type CreatedPath, type PathRecorder, removeCreated } from '../protection/backups/restoring/host-restores.js';
+import { type SetWorkflowKind, SetWorkflows } from './apply/run/set-workflows.js';
 import { recordSource } from './apply/updates/stack-history.js';
+
+interface RestoreState {
+  /** The objects that the stack had. Nothing is created until they are saved. */
+  readonly before: readonly Pick<SetObject, 'kind' | 'id'>[];
+  readonly paths: Readonly<Record<string, CreatedPath>>;
+}
+
+interface RestoreRequest {
+  readonly found: FoundBackup;
+  readonly pool: string;
+}
+
+type HeldStack = HeldSet<Partial<RestoreState>>;
+
+const ADVICE = 'Run "incus stack down --volumes", empty the restored host paths, and restore the stack again';
 
 /** `POST /1.0/x-stacks`: creates a stack from a backup, on this member. */
 @Injectable()
 export class StackRestores {
+  readonly kind: SetWorkflowKind<RestoreState, RestoreRequest>;
+
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(BackupCatalog) private readonly catalog: BackupCatalog,
@@ -40,7 +57,17 @@ export class StackRestores {
     @Inject(StackOperations) private readonly runs: StackOperations,
     @Inject(SetWorkflows) private readonly workflows: SetWorkflows,
     @PeersOf private readonly peers: Peers,
-  ) {}
+  ) {
+    const kind = workflows.define<RestoreState, RestoreRequest>('stack-restore', ADVICE, [
+      {
+        name: 'create',
+        do: (run, held, request) => this.restore(run, held, request),
+        undo: (run, held) => this.remove(run, held, Object.values(held.workflow.state.paths ?? {})),
+        recover: (run, held) => this.recover(run, held),
+      },
+    ]);
+    this.kind = { ...kind, isLocal: true };
+  }
 
   /** @throws Fault */
   async begin(caller: Caller, post: StacksPost): Promise<Operation> {
@@ -50,11 +77,11 @@ export class StackRestores {
     const found = await this.catalog.find(caller, post.repository, post.backup);
     const set = STACK_SET_PREFIX + stackOfBackup(found).name;
     return this.runs.begin(caller, { description: 'Restoring stack' }, (run) =>
-      this.workflows.run(this.workflows.task, run, set, (_, held) => this.restore(run, held, found, post.pool)),
+      this.workflows.run(this.kind, run, set, { found, pool: post.pool }),
     );
   }
 
-  private async restore(run: Run, held: HeldSet, found: FoundBackup, pool: string): Promise<void> {
+  private async restore(run: Run, held: HeldStack, { found, pool }: RestoreRequest): Promise<void> {
     const { caller, operation, note } = run;
     const work = { progress: progressOf(operation), warn: note, signal: caller.signal };
     const services = servicesOfBackup(found, note);
@@ -63,25 +90,21 @@ export class StackRestores {
     const mark = (await describedInstance(found, caller.signal)).config.container.config[APPLY_KEYS.set] ?? '';
     if (!mark.startsWith(prefix))
       throw invalid(`A stack is restored into a project of its former name: ${quote(mark.split('/')[0] ?? '')}`);
-    const objects = (): SetObject[] => this.store.readNow((view) => objectsOfSets(view, prefix));
-    const before = objects();
+    const before = this.store.readNow((view) => objectsOfSets(view, prefix));
     if (before.some(({ kind }) => kind === 'instance'))
       throw conflict('The stack has services. Use --in-place, or take it down with its volumes');
     for (const { backup } of services) this.store.readNow((view) => requireFreeName(view, caller.project, backup.name));
-    await Undo.run(async (undo) => {
-      undo.add('delete what was restored', async () => {
-        for (const one of objects().filter(({ kind, id }) => !before.some((other) => other.kind === kind && other.id === id)))
-          await run.finalSteps.send('DELETE', one.location === 'none' ? objectUrl(one) : exactUrl(one));
-      });
-      for (const network of definition.networks)
-        if (!before.some(({ kind, name }) => kind === 'network' && name === network.name)) await createNetwork(run, network);
-      const restored = new Map<string, Place>();
-      for (const service of services) {
-        held.workflow.check();
-        await this.restores.createInstance(caller, service, { name: service.backup.name, pool }, work, { restored, undo });
-        await held.workflow.transaction((tx) => keepIfRenamed(tx, getInstance(tx, caller.project, service.backup.name), prefix));
-      }
-    });
+    const { workflow } = held;
+    await workflow.save({ before: before.map(({ kind, id }) => ({ kind, id })) });
+    const recordPath: PathRecorder = (created) => workflow.save({ paths: { ...workflow.state.paths, [created.path]: created } });
+    for (const network of definition.networks)
+      if (!before.some(({ kind, name }) => kind === 'network' && name === network.name)) await createNetwork(run, network);
+    const restored = new Map<string, Place>();
+    for (const service of services) {
+      workflow.check();
+      await this.restores.createInstance(caller, service, { name: service.backup.name, pool }, work, { restored, recordPath });
+      await workflow.transaction((tx) => keepIfRenamed(tx, getInstance(tx, caller.project, service.backup.name), prefix));
+    }
     await held.update({ written: { ...held.record.written, ...definition.written } });
     await recordSource(
       { ...run, caller: { ...caller, requestor: { ...caller.requestor, username: definition.author } } },
@@ -90,6 +113,28 @@ export class StackRestores {
     );
     this.compareAddresses(run, definition);
     if (found.backup.left_out?.length) note(leftOutText(found.backup.left_out));
+  }
+
+  private async remove({ finalSteps }: Run, held: HeldStack, paths: readonly CreatedPath[]): Promise<void> {
+    const { before } = held.workflow.state;
+    if (before === undefined) return;
+    const prefix = markPrefix(held.record.project, held.record.name);
+    for (const one of this.store.readNow((view) => objectsOfSets(view, prefix))) {
+      if (before.some(({ kind, id }) => kind === one.kind && id === one.id)) continue;
+      // A daemon starts its instances before it recovers workflows.
+      if (one.kind === 'instance') await finalSteps.take({ type: 'stop', url: objectUrl(one, 'state'), seconds: 1 });
+      await finalSteps.send('DELETE', one.location === 'none' ? objectUrl(one) : exactUrl(one));
+    }
+    for (const path of paths) await removeCreated(path);
+  }
+
+  /** Leaves mount points alone: after a reboot, a different disk may be there. */
+  private async recover(run: Run, held: HeldStack): Promise<string | undefined> {
+    const paths = Object.values(held.workflow.state.paths ?? {});
+    const staged = paths.filter(({ stage }) => stage !== undefined);
+    await this.remove(run, held, staged);
+    const left = paths.filter((one) => !staged.includes(one)).map(({ path }) => path);
+    return left.length === 0 ? undefined : `Empty ${left.join(', ')} before you restore the stack again`;
   }
 
   /** A NIC's address follows from its MAC address, unless that one was taken then or is taken now. */

@@ -13,7 +13,6 @@ import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume
 import { isCopyOfService } from '@incus/api/server/copy-rules.js';
 import { findStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { isRootDisk } from '@incus/api/devices/devices.js';
-import { Undo } from '@incus/base/undo.js';
 import { demandInProject } from '../../../core/access/authorizer.js';
 import { type Caller, link } from '../../../core/access/caller.js';
 import { InstanceImportService } from '../../../instances/exports/instance-import.service.js';
@@ -32,13 +31,13 @@ import { asCopy, withConfig } from '../../../instances/exports/import-overrides.
 import { requireFreeName } from '../../../instances/create/new-instance-planner.js';
 import { leftOutText } from '../core/host-data.js';
 import { BucketRestores } from './bucket-restores.js';
-import { createPaths, hostTargetOf } from './host-restores.js';
+import { createPaths, hostTargetOf, type PathRecorder } from './host-restores.js';
 
 export interface InstanceOptions {
   /** For a service among others. It takes only the parts that it mounts, and notes their places here. */
   readonly restored?: Map<string, Place>;
   /** Gets the host paths that it creates. */
-  readonly undo?: Undo;
+  readonly recordPath?: PathRecorder;
   /** For a drill: the description of the copy. */
   readonly trial?: DescribedBackup;
 }
@@ -84,7 +83,7 @@ export class BackupRestores {
     found: FoundBackup,
     post: RepositoryBackupRestorePost,
     work: RestoreWork,
-    { restored, trial, undo }: InstanceOptions = {},
+    { restored, trial, recordPath }: InstanceOptions = {},
   ): Promise<void> {
     const [{ project }, { backup }, { name, pool }] = [caller, found, post];
     const read = trial ?? (await describedInstance(found, work.signal));
@@ -119,7 +118,7 @@ export class BackupRestores {
       dependents.push({ ...dependent, volume: { ...dependent.volume, config: config ?? {} } });
     }
     await this.createOthers(caller, found, steps, work);
-    await createPaths(paths, { found, described, restored, undo }, work);
+    await createPaths(paths, { found, described, restored, recordPath }, work);
     for (const { part, place } of steps) if (part.series !== '') restored?.set(part.series, place);
     if (restored === undefined && backup.left_out?.length) work.warn(leftOutText(backup.left_out));
     const fillOf = (device?: string): Fill => {

@@ -16,8 +16,9 @@ import { Undo } from '@incus/base/undo.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { isAdministrator } from '../core/backup-rights.js';
-import { mayReachHost, mountsPart } from '../core/host-data.js';
+import { mountsPart } from '../core/host-data.js';
 import type { FoundBackup } from '../core/backup-catalog.js';
+import { mayReachHost } from '../../../projects/sets/host-mounts.js';
 import { partOf, type RestoreWork } from './backup-reading.js';
 import type { Place } from './set-volumes.js';
 
@@ -65,10 +66,12 @@ export async function fillStage({ stage }: PathSwap, source: FoundBackup, work: 
   await fill(join(stage, VOLUME_NAME), source, work);
 }
 
+const contentOf = ({ stage, isFile }: PathSwap): string => join(stage, VOLUME_NAME, isFile ? SINGLE_FILE_NAME : '');
+
 /** Safe to repeat. @param suffix Keeps the present content as `PATH.SUFFIX`. */
 export async function finishSwap(swap: PathSwap, suffix: string | undefined): Promise<void> {
-  const { path, stage, isFile } = swap;
-  const content = join(stage, VOLUME_NAME, isFile ? SINGLE_FILE_NAME : '');
+  const { path, stage } = swap;
+  const content = contentOf(swap);
   if ((await ifPresent(lstat(content))) !== undefined) {
     await ifPresent(rename(path, suffix === undefined ? join(stage, 'replaced') : `${path}.${suffix}`));
     await rename(content, path);
@@ -82,26 +85,38 @@ export async function removeStage({ stage }: PathSwap): Promise<void> {
   await runOk(['rm', '-rf', '--one-file-system', '--', stage], { timeoutMs: TREE_MS_MAX });
 }
 
+/** A host path that the restore of a stack has begun to write. It is stored in workflows. */
+export interface CreatedPath {
+  readonly path: string;
+  readonly isFile: boolean;
+  /** Undefined for a mount point, which is filled in place. */
+  readonly stage?: string;
+  /** Of the complete content in the stage. It tells that content from what a user has put at the path. */
+  readonly identity?: string;
+}
+
+/** Called before each change of the host. A later call for a path replaces the earlier one. */
+export type PathRecorder = (created: CreatedPath) => Promise<void>;
+
 interface PathOwner {
   readonly found: FoundBackup;
   readonly described: DescribedBackup;
   /** See `InstanceOptions`. */
   readonly restored: Map<string, Place> | undefined;
-  readonly undo: Undo | undefined;
+  readonly recordPath: PathRecorder | undefined;
 }
 
 /** Writes those that are missing or empty. @throws Fault `conflict` if a stack would get data of a different time */
 export async function createPaths(
   paths: readonly { readonly part: BackupVolume; readonly path: string }[],
-  { found, described, restored, undo }: PathOwner,
+  { found, described, restored, recordPath }: PathOwner,
   work: RestoreWork,
 ): Promise<void> {
   for (const { part, path } of paths) {
     const disks = Object.values(described.config.container.expandedDevices).filter((disk) => mountsPart(disk, part));
     if (restored !== undefined && (restored.has(part.series) || disks.length === 0)) continue;
     if (!(await hasData(path))) {
-      await createPath(path, part, partOf(found, part), work);
-      undo?.add(`empty ${path}`, () => empty(path, part));
+      await createPath(path, part, partOf(found, part), work, recordPath);
       restored?.set(part.series, part);
     } else if (restored !== undefined && disks.some(({ readonly }) => !isTrue(readonly)))
       throw conflict(`${path} has data. Move it away, or bring the stack up and restore it with --in-place`);
@@ -109,22 +124,37 @@ export async function createPaths(
   }
 }
 
-async function empty(path: string, { file }: BackupVolume): Promise<void> {
-  const foreign = ['-path', `${path}/lost+found*`];
-  await runOk(['find', '-H', path, '-xdev', '-mindepth', file ? '0' : '1', '-not', ...foreign, '-delete'], { timeoutMs: TREE_MS_MAX });
+async function identityOf(path: string): Promise<string> {
+  const { ino, birthtimeNs } = await lstat(path, { bigint: true });
+  return `${ino} ${birthtimeNs}`;
 }
 
-async function createPath(path: string, part: BackupVolume, source: FoundBackup, work: RestoreWork): Promise<void> {
+/** Safe to repeat. */
+export async function removeCreated({ path, isFile, stage, identity }: CreatedPath): Promise<void> {
+  if (stage === undefined) return empty(path, isFile);
+  if (identity !== undefined && identity === (await ifPresent(identityOf(path)))) await empty(path, isFile);
+  await removeStage({ path, isFile, stage });
+}
+
+async function empty(path: string, isFile: boolean): Promise<void> {
+  const foreign = ['-path', `${path}/lost+found*`];
+  await runOk(['find', '-H', path, '-xdev', '-mindepth', isFile ? '0' : '1', '-not', ...foreign, '-delete'], { timeoutMs: TREE_MS_MAX });
+}
+
+async function createPath(path: string, part: BackupVolume, source: FoundBackup, work: RestoreWork, record?: PathRecorder): Promise<void> {
   const real = (await ifPresent(realpath(path))) ?? path;
   // A data disk cannot be renamed.
   if (!part.file && (await mountPointsBelow(real)).includes(real))
-    return Undo.run((undo) => {
-      undo.add(`empty ${path}`, () => empty(path, part));
+    return Undo.run(async (undo) => {
+      await record?.({ path, isFile: false });
+      undo.add(`empty ${path}`, () => empty(path, false));
       return fill(real, source, work);
     });
   const swap = await planSwap(path, part);
+  await record?.(swap);
   try {
     await fillStage(swap, source, work);
+    await record?.({ ...swap, identity: await identityOf(contentOf(swap)) });
     if (await hasData(swap.path)) throw conflict(`${path} has got data during the restore`);
     await finishSwap(swap, undefined);
   } finally {
