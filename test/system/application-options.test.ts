@@ -125,6 +125,54 @@ test('a bind has the mounts below it, each shifted where possible, and a missing
   expect(readFileSync(join(host, 'media/ramfs/film'), 'utf8')).toBe('ramfs');
 });
 
+test('the mounts below a volume stay in view when it comes, goes or is refused', () => {
+  create('nest', IDLE, { 'oci.files': JSON.stringify([{ path: '/site/given', content: btoa('given\n') }]) });
+  incus('storage', 'volume', 'create', 'default', 'nest');
+  incus('config', 'device', 'add', 'nest', 'memory', 'disk', 'source=tmpfs:', 'path=/site/memory');
+  incus('start', 'nest');
+  inside('nest', 'echo kept >/site/memory/file');
+  const attach = ['config', 'device', 'add', 'nest', 'site', 'disk', 'pool=default', 'source=nest', 'path=/site'];
+  const seen = (): string => inside('nest', 'cat /site/given /site/memory/file; grep -c " /site" /proc/mounts');
+  expect(() => incus(...attach, 'readonly=true')).toThrow('Read-only file system');
+  expect(seen()).toBe('given\nkept\n2\n');
+  incus(...attach);
+  expect(seen()).toBe('given\nkept\n3\n');
+  incus('restart', 'nest', '--force');
+  inside('nest', 'echo new >/site/memory/file');
+  incus('config', 'device', 'remove', 'nest', 'site');
+  expect(seen()).toBe('given\nnew\n2\n');
+});
+
+test('edits of /etc/hosts and resolv.conf outlast a new address, and have a limit', async () => {
+  launch('edits', `echo 192.0.2.7 mine >>/etc/hosts; echo nameserver 192.0.2.8 >/etc/resolv.conf; echo edited; ${IDLE}`);
+  await printed('edits', 'edited');
+  incus('network', 'create', 'editsbr0', 'ipv4.address=10.139.0.1/24', 'ipv6.address=none');
+  incus('config', 'device', 'add', 'edits', 'eth0', 'nic', 'network=editsbr0');
+  await until(() => inside('edits', 'cat /etc/hosts').includes('10.139.0.'), 20_000, 'the address');
+  expect(inside('edits', 'cat /etc/hosts /etc/resolv.conf')).toMatch(/\tedits\n192.0.2.7 mine\nnameserver 192.0.2.8\n$/);
+  expect(() => inside('edits', 'busybox dd if=/dev/zero of=/etc/hostname bs=1M count=2')).toThrow('No space left');
+  incus('delete', 'edits', '--force');
+  incus('network', 'delete', 'editsbr0');
+});
+
+test('as process 1 and without a terminal, a short command leaves its status and its last output', async () => {
+  launch('brief', 'busybox seq 50000; echo $$ >&2; exit 3', { 'oci.init': 'false', 'oci.tty': 'false', 'oci.log.size': '4KiB' });
+  await ended('brief');
+  expect(configOf('brief')[EXIT_STATUS]).toBe('3');
+  expect(output('brief').text).toMatch(/^[^]{4000,12288}\n50000\n1\n$/);
+});
+
+test.each([
+  ['has no handler', 'echo up; exec sleep 1000', '500'],
+  ['ignores it', `trap "" TERM; echo up; ${IDLE}`, '1'],
+])('a stop signal ends a process 1 that %s', async (_title, script, seconds) => {
+  const name = `first${seconds}`;
+  launch(name, script, { 'oci.init': 'false', 'boot.host_shutdown_timeout': seconds });
+  await printed(name, 'up');
+  incus('stop', name);
+  expect(query<Instance>(`/1.0/instances/${name}`).status).toBe('Stopped');
+});
+
 test('a restricted project creates sources only below its paths, and never gets them shifted', () => {
   const [allowed, outside] = [join(host, 'allowed'), join(host, 'outside')];
   for (const directory of [allowed, outside]) mkdirSync(directory);

@@ -2,10 +2,8 @@
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "dhcp.h"
 #include "sidecar.h"
@@ -14,7 +12,7 @@ enum { TEMPLATE_BYTES = 32 * 1024, HOSTS_BYTES = 60 * 1024 };
 
 static char template[TEMPLATE_BYTES], text[HOSTS_BYTES];
 static size_t used;
-static int hosts = -1;
+static struct shared_file hosts;
 
 void hosts_open(const char *path, const char *template_path)
 {
@@ -24,9 +22,7 @@ void hosts_open(const char *path, const char *template_path)
 			return;
 		fail("read %s", template_path);
 	}
-	hosts = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
-	if (hosts < 0)
-		fail("open %s", path);
+	shared_file_open(&hosts, path);
 }
 
 static void add_line(const char *address, const char *rest)
@@ -66,9 +62,7 @@ static void add_gateway(const struct interface *interfaces, int count, const cha
 
 void hosts_write(const struct interface *interfaces, int count)
 {
-	static char written[HOSTS_BYTES];
-
-	if (hosts < 0)
+	if (hosts.path == NULL)
 		return;
 	used = 0;
 	for (const char *line = template, *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
@@ -82,11 +76,5 @@ void hosts_write(const struct interface *interfaces, int count)
 			add_line("127.0.1.1", rest);
 	}
 	text[used] = '\0';
-	if (strcmp(text, written) == 0)
-		return;
-	/* In place: the container has this very file mounted. */
-	if (pwrite(hosts, text, used, 0) != (ssize_t)used || ftruncate(hosts, (off_t)used) < 0)
-		complain("cannot write the hosts file: %m");
-	else
-		strcpy(written, text);
+	shared_file_write(&hosts, text);
 }

@@ -49,12 +49,12 @@ enum {
 	PACKET_PAUSE_US = 1000,
 	PAUSE_PER_WORK = 9,
 	PACKET_PAUSE_US_MAX = 200000,
-	FILE_BYTES_MAX = 64 * 1024,
 	NOBODY = 65534,
 };
 
 static struct interface *interfaces;
 static int interface_count;
+static struct shared_file resolv_conf;
 
 /* An empty text if it is not given. The saved arguments of earlier releases have none. */
 static struct {
@@ -219,10 +219,9 @@ static void add_words(char *list, size_t size, const char *words)
 	}
 }
 
-static void write_resolv_conf(int fd, char **argv)
+static void write_resolv_conf(char **argv)
 {
-	static char written[8192];
-	char servers[512] = " ", search[1024] = " ", text[sizeof(written)];
+	char servers[512] = " ", search[1024] = " ", text[8192];
 	int used = 0;
 	const char *fixed = options.has_resolver ? DNS_ADDRESS : argv[SERVERS];
 
@@ -246,14 +245,8 @@ static void write_resolv_conf(int fd, char **argv)
 		used += sprintf(text + used, "domain %.255s\n", argv[DOMAIN]);
 	if (search[1] != '\0')
 		used += sprintf(text + used, "search%.*s\n", (int)strlen(search) - 1, search);
-	used += sprintf(text + used, "options edns0%s%.512s\n", *options.resolver_options == '\0' ? "" : " ", options.resolver_options);
-	if (is(text, written))
-		return;
-	/* In place: the container has this very file mounted. */
-	if (pwrite(fd, text, (size_t)used, 0) != used || ftruncate(fd, used) < 0)
-		complain("cannot write resolv.conf: %m");
-	else
-		strcpy(written, text);
+	sprintf(text + used, "options edns0%s%.512s\n", *options.resolver_options == '\0' ? "" : " ", options.resolver_options);
+	shared_file_write(&resolv_conf, text);
 }
 
 /* Returns when the client has to be looked at again. */
@@ -302,7 +295,7 @@ static void rest(void)
 	usleep((useconds_t)(pause_us < PACKET_PAUSE_US ? PACKET_PAUSE_US : earlier(pause_us, PACKET_PAUSE_US_MAX)));
 }
 
-static void serve(const struct task *init, int order, int resolv_conf, char **argv)
+static void serve(const struct task *init, int order, char **argv)
 {
 	struct pollfd *waits = calloc((size_t)interface_count * 3 + 1 + DNS_WAITS_MAX, sizeof(*waits));
 	long long ready_by = uptime_ms() + READY_WAIT_MS;
@@ -326,7 +319,7 @@ static void serve(const struct task *init, int order, int resolv_conf, char **ar
 
 		if (options.has_resolver)
 			wait += dns_waits(queries, &next);
-		write_resolv_conf(resolv_conf, argv);
+		write_resolv_conf(argv);
 		hosts_write(interfaces, interface_count);
 		if (ready_by != NEVER && (are_bound || uptime_ms() >= ready_by)) {
 			if (!are_bound)
@@ -350,24 +343,6 @@ static void serve(const struct task *init, int order, int resolv_conf, char **ar
 	}
 }
 
-/* The parent exits with 0 when the child writes to the returned pipe, and with 1 if the child ends before. */
-static int detach(void)
-{
-	int ends[2];
-	char done;
-
-	syscall(SYS_close_range, 3, ~0U, 0);
-	pid_t child = pipe2(ends, O_CLOEXEC) < 0 ? -1 : fork();
-
-	if (child < 0)
-		fail("fork");
-	close(ends[child == 0 ? 0 : 1]);
-	if (child > 0)
-		exit(read(ends[0], &done, 1) == 1 ? 0 : 1);
-	setsid();
-	return ends[1];
-}
-
 int command_dhcp(int argc, char **argv)
 {
 	struct task init;
@@ -380,13 +355,14 @@ int command_dhcp(int argc, char **argv)
 		return 2;
 	}
 	pid_t pid = (pid_t)number_of(getenv("LXC_PID"), "LXC_PID");
-	int parent = detach(), log = open_file(argv[LOG], O_CREAT | O_TRUNC | O_APPEND);
+	int parent = hook_detach(), log = open_file(argv[LOG], O_CREAT | O_TRUNC | O_APPEND);
 
 	/* Whoever started it reads these streams to their end. */
 	for (int stream = 0; stream <= 2; stream++)
 		dup2(log, stream);
-	int order = open_file(argv[ORDER], 0), resolv_conf = open_file(argv[RESOLV_CONF], 0);
+	int order = open_file(argv[ORDER], 0);
 
+	shared_file_open(&resolv_conf, argv[RESOLV_CONF]);
 	if (*options.hosts != '\0')
 		hosts_open(options.hosts, options.template);
 	task_record_self(argv[RECORD]);
@@ -411,6 +387,6 @@ int command_dhcp(int argc, char **argv)
 	if (write(parent, "", 1) != 1)
 		fail("report the start");
 	close(parent);
-	serve(&init, order, resolv_conf, argv);
+	serve(&init, order, argv);
 	return 0;
 }

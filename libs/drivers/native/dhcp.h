@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { SERVERS_MAX = 3, NAMES_BYTES = 512, PACKET_BYTES = 2048 };
+enum { SERVERS_MAX = 3, NAMES_BYTES = 512, PACKET_BYTES = 2048, FILE_BYTES_MAX = 64 * 1024 };
 
 #define NEVER INT64_MAX
 #define FOREVER UINT32_MAX
@@ -81,6 +81,16 @@ void resolver_add_servers(struct resolver *resolver, const struct interface *int
 /* `list` has names as DNS packets do. */
 void resolver_add_names(struct resolver *resolver, const uint8_t *list, size_t size);
 void resolver_add_name(struct resolver *resolver, const char *name, size_t size);
+
+/* dhcp-files.c */
+struct shared_file {
+	/* NULL until it is open. */
+	const char *path;
+	int fd, record;
+	char written[FILE_BYTES_MAX];
+};
+void shared_file_open(struct shared_file *file, const char *path);
+void shared_file_write(struct shared_file *file, const char *text);
 
 /* dhcp-hosts.c */
 void hosts_open(const char *path, const char *template_path);

@@ -5,7 +5,7 @@
  * find it again without asking anyone. "stop" (lxc.hook.post-stop) tells the daemon how the instance ended; where none
  * listens it ends at once. After a reboot it fails on purpose, which keeps LXC from starting the instance by itself:
  * the daemon starts it again with its current configuration, and LXC 5 would do so without the root's id map.
- * "drain" (lxc.hook.stop) waits until the supervisor of intercepted calls has ended, so that LXC can remove the cgroups.
+ * "drain" (lxc.hook.stop) waits until the supervisor of intercepted calls and output.c have ended, so that LXC can remove the cgroups.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -27,7 +27,7 @@
 
 /* A daemon that does not answer in this many seconds is treated as absent. */
 #define ANSWER_WAIT_S 10
-/* The supervisor ends with init, usually within a millisecond. */
+/* These helpers end with init, usually within a millisecond. */
 #define DRAIN_WAIT_MS 2000
 
 /*
@@ -108,18 +108,34 @@ static void announce_stop(const char *run_dir, const char *key, const char *targ
 		complain("hook: no answer");
 }
 
-static int await_supervisor(const char *run_dir, const char *key)
+static void await_helper(const char *run_dir, const char *key, const char *name)
 {
 	char path[4096], record[64];
 	unsigned long long start_time;
-	struct task supervisor;
+	struct task helper;
 	pid_t pid;
 
-	snprintf(path, sizeof(path), "%s/%s/intercept.pid", run_dir, key);
+	snprintf(path, sizeof(path), "%s/%s/%s.pid", run_dir, key, name);
 	if (read_file(path, record, sizeof(record)) > 0 && sscanf(record, "%d %llu", &pid, &start_time) == 2 &&
-	    task_open(&supervisor, pid, start_time) == 0)
-		poll(&(struct pollfd){ .fd = supervisor.pidfd, .events = POLLIN }, 1, DRAIN_WAIT_MS);
-	return 0;
+	    task_open(&helper, pid, start_time) == 0)
+		poll(&(struct pollfd){ .fd = helper.pidfd, .events = POLLIN }, 1, DRAIN_WAIT_MS);
+}
+
+int hook_detach(void)
+{
+	int ends[2];
+	char done;
+
+	syscall(SYS_close_range, 3, ~0U, 0);
+	pid_t child = pipe2(ends, O_CLOEXEC) < 0 ? -1 : fork();
+
+	if (child < 0)
+		fail("fork");
+	close(ends[child == 0 ? 0 : 1]);
+	if (child > 0)
+		exit(read(ends[0], &done, 1) == 1 ? 0 : 1);
+	setsid();
+	return ends[1];
 }
 
 int command_hook(int argc, char **argv)
@@ -133,8 +149,11 @@ int command_hook(int argc, char **argv)
 	}
 	if (strcmp(argv[4], "start") == 0)
 		return record_start(argv[2], argv[3]);
-	if (strcmp(argv[4], "drain") == 0)
-		return await_supervisor(argv[2], argv[3]);
+	if (strcmp(argv[4], "drain") == 0) {
+		await_helper(argv[2], argv[3], "intercept");
+		await_helper(argv[2], argv[3], "output");
+		return 0;
+	}
 	if (target == NULL)
 		target = "stop";
 	announce_stop(argv[2], argv[3], target);

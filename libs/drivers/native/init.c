@@ -4,7 +4,9 @@
  * It reads ORDER_PATH: two bytes that say whether the daemon and the network are ready (see ORDER_STARTED), then fields that end
  * with NUL:
  *   UID GID GROUPS CWD STOP-SIGNAL ROLE CAPABILITIES OPTIONS COUNT VARIABLE... ARGUMENT...
- * CAPABILITIES is the bounding set as a number, or -1 for all. OPTIONS has "n" for no new privileges, "r" for a read-only root.
+ * CAPABILITIES is the bounding set as a number, or -1 for all. OPTIONS has "n" for no new privileges, "r" for a read-only root,
+ * "p" for output to OUTPUT_PATH (see output.c), "e" for an empty input, "t" for a controlling terminal, and "u" if this process is to
+ * become the user too.
  * GROUPS is a list with commas, COUNT the number of variables. With the ROLE "init" the command replaces this process. Otherwise it
  * becomes a child: this process reaps orphans, passes signals on, turns a request to halt into STOP-SIGNAL, and ends with the child.
  */
@@ -31,6 +33,7 @@
 #include "sidecar.h"
 
 #define ORDER_PATH "/dev/.init-order"
+#define OUTPUT_PATH "/dev/.init-output"
 
 enum {
 	/* The command also starts if the daemon dies during the start. */
@@ -50,7 +53,7 @@ struct order {
 	char *cwd, **command;
 	int stop_signal;
 	uint64_t capabilities;
-	bool is_init, no_new_privileges, is_readonly;
+	bool is_init, no_new_privileges, is_readonly, is_piped, has_empty_input, has_terminal, shares_user;
 };
 
 long long uptime_ms(void)
@@ -92,9 +95,37 @@ static void read_order(int fd, struct order *order)
 	order->capabilities = (uint64_t)strtoll(fields[6], NULL, 10);
 	order->no_new_privileges = strchr(fields[7], 'n') != NULL;
 	order->is_readonly = strchr(fields[7], 'r') != NULL;
+	order->is_piped = strchr(fields[7], 'p') != NULL;
+	order->has_empty_input = strchr(fields[7], 'e') != NULL;
+	order->has_terminal = strchr(fields[7], 't') != NULL;
+	order->shares_user = strchr(fields[7], 'u') != NULL;
 	for (size_t i = 0; i < variables; i++)
 		putenv(fields[9 + i]);
 	order->command = fields + 9 + variables;
+}
+
+static void redirect(int stream, const char *path, int flags)
+{
+	int fd = open(path, flags | O_CLOEXEC);
+
+	if (fd < 0 || dup2(fd, stream) < 0)
+		fail("open %s", path);
+	close(fd);
+}
+
+static void open_streams(const struct order *order)
+{
+	if (order->is_piped) {
+		redirect(STDOUT_FILENO, OUTPUT_PATH, O_WRONLY);
+		redirect(STDERR_FILENO, OUTPUT_PATH, O_WRONLY);
+	}
+	if (order->has_empty_input)
+		redirect(STDIN_FILENO, "/dev/null", O_RDWR);
+	if (!order->is_piped && !isatty(STDOUT_FILENO))
+		return;
+	/* Programs reopen their output as /dev/stdout, also after an entry point has changed the user. */
+	if (fchmod(STDOUT_FILENO, 0622) < 0 || (order->uid != 0 && fchown(STDOUT_FILENO, order->uid, (gid_t)-1) < 0))
+		complain("Cannot give the output to user %u: %m", order->uid);
 }
 
 /* Returns 0 if none came in time. */
@@ -161,7 +192,7 @@ static void confine(const struct order *order)
 		fail("Cannot forbid new privileges");
 }
 
-/* A command that may trace this process must not gain capabilities by that. Passing signals on needs CAP_KILL. */
+/* A command that may trace this process must not gain capabilities by that. */
 static void keep_only(uint64_t capabilities)
 {
 	struct __user_cap_header_struct header = { .version = _LINUX_CAPABILITY_VERSION_3 };
@@ -170,9 +201,28 @@ static void keep_only(uint64_t capabilities)
 	if (syscall(SYS_capget, &header, sets) < 0)
 		fail("Cannot read capabilities");
 	for (int half = 0; half < 2; half++)
-		sets[half].effective = sets[half].permitted &= (uint32_t)((capabilities | 1U << CAP_KILL) >> 32 * half);
+		sets[half].effective = sets[half].permitted &= (uint32_t)(capabilities >> 32 * half);
 	if (syscall(SYS_capset, &header, sets) < 0)
 		fail("Cannot drop capabilities");
+}
+
+static void become_user(const struct order *order)
+{
+	if (setgroups(order->group_count, order->groups) < 0 || setresgid(order->gid, order->gid, order->gid) < 0 ||
+	    setresuid(order->uid, order->uid, order->uid) < 0)
+		fail("Cannot become user %u with group %u", order->uid, order->gid);
+}
+
+/* The command can open /proc/1/fd/1 only if this process has no more rights. Signals to a different user need CAP_KILL. */
+static void drop_rights(const struct order *order)
+{
+	bool may_differ = !order->shares_user || (order->capabilities >> CAP_SETUID & 1) != 0;
+
+	if (order->shares_user)
+		become_user(order);
+	keep_only(order->capabilities | (may_differ ? 1U << CAP_KILL : 0));
+	if (order->shares_user && prctl(PR_SET_DUMPABLE, 1) < 0)
+		fail("Cannot open /proc/1 to the command");
 }
 
 static void __attribute__((noreturn)) run_command(const struct order *order)
@@ -181,12 +231,12 @@ static void __attribute__((noreturn)) run_command(const struct order *order)
 
 	if (enter(order->cwd) < 0)
 		fail("Cannot enter the working directory \"%s\"", order->cwd);
-	/* Programs reopen their output as /dev/stdout. */
-	if (order->uid != 0 && isatty(STDOUT_FILENO) && fchown(STDOUT_FILENO, order->uid, (gid_t)-1) < 0)
-		complain("Cannot give the console to user %u: %s", order->uid, strerror(errno));
-	if (setgroups(order->group_count, order->groups) < 0 || setresgid(order->gid, order->gid, order->gid) < 0 ||
-	    setresuid(order->uid, order->uid, order->uid) < 0)
-		fail("Cannot become user %u with group %u", order->uid, order->gid);
+	/* It fails for a first process that has its session already. */
+	setsid();
+	/* The console becomes its terminal, so that Ctrl-C works there. */
+	if (order->has_terminal)
+		ioctl(STDOUT_FILENO, TIOCSCTTY, 0);
+	become_user(order);
 	for (int number = 1; number < NSIG; number++)
 		signal(number, SIG_DFL);
 	sigemptyset(&none);
@@ -225,6 +275,7 @@ int command_init(int argc, char **argv)
 	if (signals < 0 || fd < 0)
 		fail("open " ORDER_PATH);
 	read_order(fd, &order);
+	open_streams(&order);
 	confine(&order);
 	wait_until_ready(fd, signals, &order);
 	close(fd);
@@ -244,12 +295,9 @@ int command_init(int argc, char **argv)
 		close(gate[1]);
 		if (read(gate[0], &none, 1) < 0)
 			fail("Cannot run \"%s\"", order.command[0]);
-		/* The console becomes its terminal, so that Ctrl-C works there. */
-		if (setsid() >= 0)
-			ioctl(STDIN_FILENO, TIOCSCTTY, 0);
 		run_command(&order);
 	}
-	keep_only(order.capabilities);
+	drop_rights(&order);
 	close(gate[0]);
 	close(gate[1]);
 	int status = supervise(child, signals, &order, &is_halting);

@@ -46,6 +46,7 @@ static const struct {
 	{ "monitor", command_monitor },
 	{ "mount", command_mount },
 	{ "nodes", command_nodes },
+	{ "output", command_output },
 	{ "port", command_port },
 	{ "probe", command_probe },
 	{ "proxy", command_proxy },

@@ -1,11 +1,13 @@
 /*
- * mount PID START-TIME SOURCE TARGET OPTIONS
- * unmount PID START-TIME TARGET [placeholder]
+ * mount PID START-TIME SOURCE TARGET OPTIONS [INNER...]
+ * unmount PID START-TIME TARGET [placeholder] [INNER...]
  *
  * Disks of a running container. OPTIONS is a list of "ro", "nosuid", "nodev", "noexec", "noatime", "private",
  * "slave", "shared", "unbindable", "recursive", "idmap" and "file", separated by commas; "idmap" shows the owners on disk as the same numbers inside, "file" says the
  * source is not a directory. The target is created where it is missing, as root of the container and inside its own tree.
  * It stays when the mount goes, with "placeholder" only if it is not an empty file.
+ *
+ * INNER are mount points below the target, parents first. Their mounts stay in view, with their content and their open files.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -124,32 +126,89 @@ static void enter(const struct task *task, int namespaces)
 	umask(022);
 }
 
-static void create_target(char *target, bool file)
+/* The functions below complain before they return false. */
+static bool create_target(char *target, bool file)
 {
-	struct stat stat_of_target;
-	int fd;
+	struct stat found;
 
 	for (char *slash = strchr(target + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
 		*slash = '\0';
-		if (mkdir(target, 0755) < 0 && errno != EEXIST)
-			fail("create %s", target);
+		bool exists = mkdir(target, 0755) == 0 || errno == EEXIST;
+
+		if (!exists)
+			complain("create %s: %m", target);
 		*slash = '/';
+		if (!exists)
+			return false;
 	}
-	if (file) {
-		fd = open(target, O_WRONLY | O_CREAT | O_CLOEXEC | O_NONBLOCK | O_NOCTTY | O_EXCL, 0644);
-		if (fd < 0 && errno != EEXIST)
-			fail("create %s", target);
-		if (fd >= 0)
-			close(fd);
-	} else if (mkdir(target, 0755) < 0 && errno != EEXIST) {
-		fail("create %s", target);
+	if ((file ? mknod(target, S_IFREG | 0644, 0) : mkdir(target, 0755)) < 0 && errno != EEXIST)
+		complain("create %s: %m", target);
+	else if (stat(target, &found) < 0)
+		complain("find %s: %m", target);
+	else if (S_ISDIR(found.st_mode) == file)
+		complain("mount on %s: %s", target, strerror(file ? EISDIR : ENOTDIR));
+	else
+		return true;
+	return false;
+}
+
+static bool attach(int tree, const char *target)
+{
+	if (syscall(SYS_move_mount, tree, "", AT_FDCWD, target, MOVE_MOUNT_F_EMPTY_PATH) == 0)
+		return true;
+	complain("mount on %s: %m", target);
+	return false;
+}
+
+struct inner_mount {
+	char *path;
+	int tree;
+	bool file;
+};
+
+static bool create_targets(const struct inner_mount *inner)
+{
+	for (; inner->path != NULL; inner++) {
+		if (!create_target(inner->path, inner->file))
+			return false;
 	}
-	if (stat(target, &stat_of_target) < 0)
-		fail("find %s", target);
-	if (S_ISDIR(stat_of_target.st_mode) == file) {
-		errno = file ? EISDIR : ENOTDIR;
-		fail("mount on %s", target);
+	return true;
+}
+
+static int copy_of(const char *path)
+{
+	return (int)syscall(SYS_open_tree, AT_FDCWD, path, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE | AT_SYMLINK_NOFOLLOW);
+}
+
+static int detach(const char *path)
+{
+	return umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW);
+}
+
+/* Leaves out a path whose mount went with an earlier one, or that the container has unmounted. The last entry has no path. */
+static struct inner_mount *take_off(char **paths, int count)
+{
+	struct inner_mount *all = calloc((size_t)count + 1, sizeof(*all)), *next = all;
+	struct stat found;
+
+	if (all == NULL)
+		fail("allocate memory");
+	for (int i = 0; i < count; i++) {
+		int tree = copy_of(paths[i]);
+
+		if (tree >= 0 && fstat(tree, &found) == 0 && detach(paths[i]) == 0)
+			*next++ = (struct inner_mount){ .path = paths[i], .tree = tree, .file = !S_ISDIR(found.st_mode) };
 	}
+	return all;
+}
+
+static bool put_back(const struct inner_mount *inner)
+{
+	bool is_done = true;
+
+	for (; inner->path != NULL; inner++)
+		is_done &= attach(inner->tree, inner->path);
+	return is_done;
 }
 
 int command_mount(int argc, char **argv)
@@ -158,39 +217,53 @@ int command_mount(int argc, char **argv)
 	struct task task;
 	int namespaces, tree;
 
-	if (argc != 7 || argv[5][0] != '/') {
-		complain("usage: mount PID START-TIME SOURCE TARGET OPTIONS");
+	if (argc < 7 || argv[5][0] != '/') {
+		complain("usage: mount PID START-TIME SOURCE TARGET OPTIONS [INNER...]");
 		return 2;
 	}
 	open_container(&task, argv, &namespaces);
 	parse_options(argv[6], &options);
 	tree = detached_copy(argv[4], &options, task.pid, (namespaces & CLONE_NEWUSER) != 0);
 	enter(&task, namespaces);
-	create_target(argv[5], options.file);
-	if (syscall(SYS_move_mount, tree, "", AT_FDCWD, argv[5], MOVE_MOUNT_F_EMPTY_PATH) < 0)
-		fail("mount on %s", argv[5]);
-	return 0;
+	if (!create_target(argv[5], options.file))
+		return 1;
+	struct inner_mount *inner = take_off(argv + 7, argc - 7);
+	bool is_done = attach(tree, argv[5]);
+
+	if (is_done && !create_targets(inner)) {
+		detach(argv[5]);
+		is_done = false;
+	}
+	return put_back(inner) && is_done ? 0 : 1;
 }
 
 int command_unmount(int argc, char **argv)
 {
 	struct task task;
+	struct stat found;
 	int namespaces;
 
-	if (argc < 5 || argc > 6 || argv[4][0] != '/') {
-		complain("usage: unmount PID START-TIME TARGET [placeholder]");
+	if (argc < 5 || argv[4][0] != '/') {
+		complain("usage: unmount PID START-TIME TARGET [placeholder] [INNER...]");
 		return 2;
 	}
+	bool is_placeholder = argc > 5 && strcmp(argv[5], "placeholder") == 0;
+	int first_inner = is_placeholder ? 6 : 5;
+
 	open_container(&task, argv, &namespaces);
 	enter(&task, namespaces);
+	struct inner_mount *inner = take_off(argv + first_inner, argc - first_inner);
+	int former = inner->path == NULL ? -1 : copy_of(argv[4]);
 	/* Not mounted there any more: the container did it itself. */
-	if (umount2(argv[4], MNT_DETACH | UMOUNT_NOFOLLOW) < 0 && errno != EINVAL && errno != ENOENT)
-		fail("unmount %s", argv[4]);
-	if (argc == 6) {
-		struct stat stat;
+	bool is_done = detach(argv[4]) == 0 || errno == EINVAL || errno == ENOENT;
 
-		if (lstat(argv[4], &stat) == 0 && S_ISREG(stat.st_mode) && stat.st_size == 0)
-			unlink(argv[4]);
+	if (!is_done) {
+		complain("unmount %s: %m", argv[4]);
+	} else if (!create_targets(inner)) {
+		attach(former, argv[4]);
+		is_done = false;
 	}
-	return 0;
+	if (is_done && is_placeholder && lstat(argv[4], &found) == 0 && S_ISREG(found.st_mode) && found.st_size == 0)
+		unlink(argv[4]);
+	return put_back(inner) && is_done ? 0 : 1;
 }

@@ -42,6 +42,7 @@ int command_log(int argc, char **argv);
 int command_monitor(int argc, char **argv);
 int command_mount(int argc, char **argv);
 int command_nodes(int argc, char **argv);
+int command_output(int argc, char **argv);
 int command_port(int argc, char **argv);
 int command_probe(int argc, char **argv);
 int command_proxy(int argc, char **argv);
@@ -129,6 +130,9 @@ bool watchdog_is_armed(void);
 
 /* fence-lease.c: whether the start of an instance may go on, or it may be another member's by now. */
 bool may_start(const char *run_dir, const char *key);
+
+/* hook.c: goes on in a child. The parent exits with 0 when that writes to the returned pipe, and with 1 if it ends before. */
+int hook_detach(void);
 
 /* init.c: the offsets in the order of an application container. The daemon and dhcp.c each set their byte to '1'. */
 enum { ORDER_STARTED, ORDER_NETWORK, ORDER_FIELDS };

@@ -163,6 +163,12 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'oci.groups': ['Further groups of the command of an application container, as names or IDs, separated by commas.'],
   'oci.capabilities': ['The only capabilities of an application container, such as `chown,net_raw`, or `none`.', 'those of any container'],
   'oci.no_new_privileges': ['Set-user-ID programs and file capabilities give no privileges in an application container.', '`false`'],
+  'oci.init': [
+    'Whether the command of an application container runs below an init, instead of as process 1.',
+    'unless it is `/init` or the like',
+  ],
+  'oci.stdin': ['Whether the command of an application container reads the console. Otherwise its input is empty.', '`true`'],
+  'oci.tty': ['Whether the command of an application container writes to a terminal, instead of a pipe.', '`true`'],
   'oci.readonly': ['Makes the root file system of an application container read-only.', '`false`'],
   'oci.shm_size': ['Size of `/dev/shm` in an application container.', 'half of the memory'],
   'oci.stop_signal': ['Signal that asks the command of an application container to stop.', "the image's, or `SIGTERM`"],

@@ -81,12 +81,15 @@ export const OCI_PROCESS_RULES: KeyRules = {
   'oci.environment': secret(optional(environment)),
   'oci.files': secret(optional(ociFilesError)),
   'oci.groups': freeForm(optional(listOf(account))),
+  'oci.init': safe(optional(isBool)),
   'oci.log.files': guarded(LOG_FILES, optional(inRange(1, 100))),
   'oci.log.size': guarded(LOG_SIZE, optional(sizeFrom('4KiB'))),
   'oci.no_new_privileges': safe(optional(isBool)),
   'oci.readonly': safe(optional(isBool)),
   // Its pages count towards `limits.memory`.
   'oci.shm_size': safe(optional(sizeFrom('4KiB'))),
+  'oci.stdin': safe(optional(isBool)),
   'oci.stop_signal': safe(optional(signal)),
+  'oci.tty': safe(optional(isBool)),
   'oci.user': freeForm(optional(userAndGroup)),
 };

@@ -29,10 +29,10 @@ export const copyRuleOfKey = ruleFinder({
     raw.lxc raw.qemu* replication.* security.protection.delete security.tags snapshots.* volatile.*.bus volatile.*.hwaddr volatile.*.name`,
   content: `agent.nic_config cloud-init.* environment.* healthcheck.* image.* initial.* limits.* linux.kernel_modules linux.sysctl.*
     migration.* oci.capabilities oci.command oci.cwd oci.dns.options oci.dns.resolver oci.entrypoint oci.environment oci.files oci.gid
-    oci.groups oci.hostname oci.log.* oci.no_new_privileges oci.readonly oci.shm_size oci.stop_signal oci.uid oci.user raw.apparmor
-    raw.idmap raw.seccomp security.agent.metrics security.bpffs.* security.csm security.guestapi* security.idmap.* security.iommu
-    security.nesting security.privileged security.protection.shift security.protection.start security.secureboot security.sev*
-    security.syscalls.* smbios11.* systemd.credential* user.* volatile.*`,
+    oci.groups oci.hostname oci.init oci.log.* oci.no_new_privileges oci.readonly oci.shm_size oci.stdin oci.stop_signal oci.tty oci.uid
+    oci.user raw.apparmor raw.idmap raw.seccomp security.agent.metrics security.bpffs.* security.csm security.guestapi* security.idmap.*
+    security.iommu security.nesting security.privileged security.protection.shift security.protection.start security.secureboot
+    security.sev* security.syscalls.* smbios11.* systemd.credential* user.* volatile.*`,
 });
 
 /** Takes `TYPE/OPTION`. The rule of `TYPE/type` is that of the whole device. A drill judges the source of each disk itself. */

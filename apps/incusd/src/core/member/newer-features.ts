@@ -225,6 +225,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [deviceOption('disk', 'source.create'), 24],
   [deviceOption('disk', 'source.backup'), 25],
   ...[...Object.keys(OCI_PROCESS_RULES), RESTART_POLICY_KEY, EXIT_STATUS_KEY].map((name) => [key(name), 24] as const),
+  ...['oci.init', 'oci.stdin', 'oci.tty'].map((name) => [keysBelow(name), 25] as const),
   [deviceOption('disk', 'dependent'), 22],
   [key('btrfs.create_options'), 22],
   ...['block.create_options', 'btrfs.compression'].flatMap((name) => [
@@ -312,6 +313,8 @@ export const NEWER_FEATURES = {
   checkpointTasks: 25,
   // The table `workflows`. Release 0.3.0 ignores `restart` of a restore in place.
   workflows: 25,
+  // Release 0.3.0 refuses `oci.init`, `oci.stdin` and `oci.tty`.
+  serviceProcesses: 25,
   // The table `stack_revisions`.
   stackSources: 25,
   // Release 0.3.0 refuses `source.backup`, and starts a service on a volume that is half filled.

@@ -6,9 +6,10 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { GuestProblems } from '../guest/guest-problems.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
-import { STOP_TIMEOUT_MS } from './power-actions.js';
+import { hostShutdownMs, STOP_TIMEOUT_MS } from './power-actions.js';
 import { PowerQueue } from './power-queue.js';
 import { StopRecords } from './stop-records.js';
+import { isFalse } from '@incus/api/values/go-text.js';
 
 /** A shutdown request fails if the guest has just ended. The driver gets this long to report that end. */
 const END_REPORT_MS = 1_000;
@@ -103,7 +104,10 @@ export class InstanceStopService {
   private async shutDown(instance: InstanceRecord, { timeoutMs, signal }: StopOptions): Promise<void> {
     const { id } = instance;
     this.problems.refuseIfHalted(instance, 'shut down');
-    const ended = this.runtime.untilStopped(id, timeoutMs === 0 ? STOP_TIMEOUT_MS : timeoutMs);
+    const limitMs = timeoutMs === 0 ? STOP_TIMEOUT_MS : timeoutMs;
+    // Many commands ignore their stop signal as process 1. Unless the caller has chosen a limit, they are killed, as in Docker.
+    const killsLate = limitMs === STOP_TIMEOUT_MS && isFalse(instance.expandedConfig['oci.init']);
+    const ended = this.runtime.untilStopped(id, killsLate ? hostShutdownMs(instance) : limitMs);
     const requested = this.requestShutdown(instance).catch(async (error: unknown) => {
       if (!(await this.runtime.untilStopped(id, END_REPORT_MS))) throw error;
     });
@@ -114,6 +118,7 @@ export class InstanceStopService {
     } finally {
       this.queue.send(id, { kind: 'shutdown-wait-ended' });
     }
+    if (killsLate) return this.endGuest(instance, KILL);
     const { status } = this.runtime.status(instance);
     throw new Fault('internal', `Failed shutting down instance, status is "${status}": context deadline exceeded`);
   }

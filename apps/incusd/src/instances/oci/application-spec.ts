@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { parseOciFiles } from '@incus/api/instances/oci-files.js';
 import { RESTART_POLICY_KEY, restartPolicyOf } from '@incus/api/instances/restart-policy.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { isTrue, listItems, quote } from '@incus/api/values/go-text.js';
+import { isFalse, isTrue, listItems, quote } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { invalid } from '@incus/base/fault.js';
 import { shellWords } from '@incus/base/shell-words.js';
@@ -41,6 +41,9 @@ function optionsOf(config: ConfigMap, image: RuntimeConfig): Omit<ApplicationSpe
   return {
     stopSignal: config['oci.stop_signal'] || image.stopSignal,
     capabilities: capabilities ? listItems(capabilities).filter((name) => name !== 'none') : undefined,
+    hasInit: config['oci.init'] ? isTrue(config['oci.init']) : undefined,
+    hasTerminal: config['oci.tty'] ? isTrue(config['oci.tty']) : undefined,
+    hasEmptyInput: isFalse(config['oci.stdin']),
     noNewPrivileges: isTrue(config['oci.no_new_privileges']),
     readonlyRoot: isTrue(config['oci.readonly']),
     shmBytes: shm ? parseByteSize(shm) : undefined,

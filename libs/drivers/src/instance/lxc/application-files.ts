@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { isPresent } from '../../host/lanes/files.js';
 
 /** Where an application container sees its first process. */
 export const INIT_PATH = '/dev/.init';
@@ -10,6 +11,11 @@ export interface ApplicationFiles {
   readonly init: string;
   /** The command and its environment, for `init`. */
   readonly order: string;
+  /** The host name at the start, which the container cannot change here. */
+  readonly givenHostname: string;
+  /** A small tmpfs with the next four, which the container can write to. */
+  readonly writable: string;
+  readonly output: string;
   readonly hosts: string;
   readonly hostname: string;
   readonly resolvConf: string;
@@ -17,6 +23,8 @@ export interface ApplicationFiles {
   readonly run: string;
   readonly haltSignal: string;
   readonly hostsTemplate: string;
+  /** The process that reads `output`. hook.c knows this name too. */
+  readonly outputRecord: string;
   /** The process of the DHCP client. */
   readonly dhcpRecord: string;
   /** Its arguments, as JSON, to start it again. */
@@ -27,10 +35,29 @@ export interface ApplicationFiles {
 export function applicationFilesOf(paths: Readonly<Record<'devicesDir' | 'runDir' | 'logDir', string>>, key: string): ApplicationFiles {
   const [shown, run] = [join(paths.devicesDir, key), join(paths.runDir, key)];
   const file = (name: string): string => join(shown, `application.${name}`);
+  const writable = file('writable');
   return {
-    ...{ shown, init: file('init'), order: file('order'), hosts: file('hosts'), hostname: file('hostname'), resolvConf: file('resolv') },
-    ...{ run, haltSignal: join(run, 'halt-signal'), dhcpRecord: join(run, 'dhcp'), dhcpLog: join(paths.logDir, key, 'dhcp.log') },
+    shown,
+    init: file('init'),
+    order: file('order'),
+    givenHostname: file('hostname'),
+    writable,
+    output: join(writable, 'output'),
+    hosts: join(writable, 'hosts'),
+    hostname: join(writable, 'hostname'),
+    resolvConf: join(writable, 'resolv.conf'),
+    run,
+    haltSignal: join(run, 'halt-signal'),
+    outputRecord: join(run, 'output.pid'),
+    dhcpRecord: join(run, 'dhcp'),
+    dhcpLog: join(paths.logDir, key, 'dhcp.log'),
     hostsTemplate: join(run, 'hosts.template'),
     dhcpArguments: join(run, 'dhcp.json'),
   };
+}
+
+/** The files of a running container. One that release 0.3.0 has started has no tmpfs. */
+export async function asStarted(files: ApplicationFiles): Promise<ApplicationFiles> {
+  if (await isPresent(files.writable)) return files;
+  return { ...files, hosts: join(files.shown, 'application.hosts'), resolvConf: join(files.shown, 'application.resolv') };
 }

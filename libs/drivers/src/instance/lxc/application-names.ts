@@ -34,6 +34,12 @@ export async function prepareNames(spec: Named, files: ApplicationFiles): Promis
   };
 }
 
+/** For further commands in a running container. */
+export async function hostnameVariable({ config }: Named, files: ApplicationFiles): Promise<Record<string, string>> {
+  const name = config['oci.init'] ? await ifPresent(readFile(files.givenHostname, 'utf8')) : undefined;
+  return name === undefined ? {} : { HOSTNAME: name.trim() };
+}
+
 /** See dhcp-hosts.c. The DHCP client does not know routed NICs. */
 export function hostsTemplate(spec: Named): string {
   const host = hostnameOf(spec);

@@ -10,14 +10,19 @@ import type { ApplicationSpec, ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
 import { chmod, chown, constants, copyFile, mkdir, readFile, writeFile } from '../../host/lanes/files.js';
 import { type ApplicationFiles, INIT_PATH } from './application-files.js';
-import { prepareNames } from './application-names.js';
+import { hostnameOf, prepareNames } from './application-names.js';
 import { signalNumber } from './halt-signal.js';
 import { parseRawLxc, PRIVILEGED_DROPS } from './lxc-config.js';
+import { makeWritableFiles } from './writable-files.js';
+import type { Target } from './mount-target.js';
+import { isApplication } from '@incus/api/instances/oci-config.js';
+import { parseOciFiles } from '@incus/api/instances/oci-files.js';
 
 /** Commands that have to be the first process. Incus has the same list. */
 const INIT_SYSTEMS: ReadonlySet<string> = new Set(['/init', '/sbin/init', '/s6-init', '/usr/bin/init']);
 /** These are systemd or the like, for which SIGTERM does not mean "halt". */
 const SYSTEM_INITS: ReadonlySet<string> = new Set(['/sbin/init', '/usr/bin/init']);
+const NAME_PATHS = { hosts: '/etc/hosts', hostname: '/etc/hostname', resolvConf: '/etc/resolv.conf' };
 const GID_MAX = 2 ** 31 - 1;
 
 /**
@@ -33,7 +38,7 @@ export async function prepareApplication(
   const order = orderOf(spec, application);
   await Promise.all([mkdir(files.shown, { recursive: true, mode: 0o711 }), mkdir(files.run, { recursive: true, mode: 0o700 })]);
   const names = await prepareNames(spec, files);
-  const write = (path: string, text: string): Promise<void> => writeFile(path, text).then(() => chmod(path, 0o644));
+  await makeWritableFiles(spec, files, names);
   await Promise.all([
     // A copy, because root of a privileged container could overwrite the program that runs as its first process.
     copyFile(sidecarPath, files.init, constants.COPYFILE_FICLONE).then(() => chmod(files.init, 0o755)),
@@ -41,23 +46,41 @@ export async function prepareApplication(
     writeFile(files.order, order, { mode: 0o600 })
       .then(() => chown(files.order, 0, hostIdOf(spec.idmap, 'gid', 0) ?? 0))
       .then(() => chmod(files.order, 0o640)),
-    ...(['hosts', 'hostname', 'resolvConf'] as const).map((file) => write(files[file], names[file])),
+    writeFile(files.givenHostname, names.hostname),
     getsStopSignal(application) ? writeFile(files.haltSignal, String(stopSignalOf(application))) : undefined,
   ]);
-  const { hosts, resolvConf } = spec.sharedNetwork?.kind === 'instance' ? spec.sharedNetwork : files;
-  const network = { '/etc/hosts': hosts, '/etc/hostname': files.hostname, '/etc/resolv.conf': resolvConf };
-  // A disk device at the same path wins.
-  const own = Object.entries(network).filter(([target]) => !spec.mounts.some((mount) => mount.target === target));
-  if (spec.rootReadonly) await makeMountPoints(spec.rootfsPath, Object.keys(network));
-  const mounts = [[INIT_PATH, files.init], [`${INIT_PATH}-order`, files.order], ...own].map(([target = '', source = '']) =>
-    fileMount(source, target),
-  );
+  if (spec.rootReadonly) await makeMountPoints(spec.rootfsPath, Object.values(NAME_PATHS));
+  const mounts = [
+    fileMount(files.init, INIT_PATH, true),
+    fileMount(files.order, `${INIT_PATH}-order`, true),
+    ...(application.hasTerminal === false ? [fileMount(files.output, `${INIT_PATH}-output`, false)] : []),
+    ...nameMounts(spec, files),
+  ];
   return {
     ...spec,
     init: { application, environment: {} },
     mounts: [...spec.mounts, ...mounts],
     config: { ...sysctlsOf(spec), ...spec.config },
   };
+}
+
+/** A disk device at the same path wins. */
+function nameMounts({ sharedNetwork, rootReadonly, init, mounts }: ContainerSpec, files: ApplicationFiles): MountSpec[] {
+  const owner = sharedNetwork?.kind === 'instance' ? sharedNetwork : undefined;
+  const readonly = rootReadonly || init.application?.readonlyRoot === true || owner?.isWritable === false;
+  return [
+    fileMount((owner ?? files).hosts, NAME_PATHS.hosts, readonly),
+    fileMount(files.hostname, NAME_PATHS.hostname, readonly),
+    fileMount((owner ?? files).resolvConf, NAME_PATHS.resolvConf, readonly),
+  ].filter(({ target }) => !mounts.some((mount) => mount.target === target));
+}
+
+/** The files that are mounted into a running container without being devices. */
+export function applicationTargets(config: ContainerSpec['config']): Target[] {
+  if (!isApplication(config)) return [];
+  const given = parseOciFiles(config['oci.files'] ?? '');
+  const paths = [...Object.values(NAME_PATHS), ...(typeof given === 'string' ? [] : given.map(({ path }) => path))];
+  return paths.map((target) => ({ device: target, target }));
 }
 
 /** Lets the command run, once the devices of the container are set up. init.c waits for the first byte of its order. */
@@ -70,11 +93,12 @@ export async function applicationHaltSignal(files: ApplicationFiles): Promise<nu
   return signalNumber((await ifPresent(readFile(files.haltSignal, 'utf8'))) ?? '');
 }
 
-const isInitSystem = ({ command }: Pick<ApplicationSpec, 'command'>): boolean => INIT_SYSTEMS.has(command[0] ?? '');
+const isFirstProcess = ({ command, hasInit }: Pick<ApplicationSpec, 'command' | 'hasInit'>): boolean =>
+  hasInit === undefined ? INIT_SYSTEMS.has(command[0] ?? '') : !hasInit;
 
 /** Whether the daemon sends the stop signal itself, instead of the halt signal of a system container. */
-export const getsStopSignal = (application: Pick<ApplicationSpec, 'command' | 'stopSignal'>): boolean =>
-  isInitSystem(application) && (application.stopSignal !== '' || !SYSTEM_INITS.has(application.command[0] ?? ''));
+export const getsStopSignal = (application: Pick<ApplicationSpec, 'command' | 'stopSignal' | 'hasInit'>): boolean =>
+  isFirstProcess(application) && (application.stopSignal !== '' || !SYSTEM_INITS.has(application.command[0] ?? ''));
 
 function stopSignalOf({ stopSignal }: ApplicationSpec): number {
   const signal = stopSignal === '' ? system.signals.SIGTERM : signalNumber(stopSignal);
@@ -89,14 +113,30 @@ function orderOf(spec: ContainerSpec, application: ApplicationSpec): string {
     if (hostIdOf(spec.idmap, kind, id) === undefined)
       throw invalid(`The ID map of the container does not have the ${kind} ${id}. Set oci.${kind}`);
   }
-  const variables = Object.entries(spec.init.environment).map(([name, value]) => `${name}=${value}`);
-  const mapped = groups.filter((group) => hostIdOf(spec.idmap, 'gid', group) !== undefined);
-  const role = isInitSystem(application) ? 'init' : 'child';
-  const options = `${application.noNewPrivileges === true ? 'n' : ''}${application.readonlyRoot === true ? 'r' : ''}`;
+  const isLikeDocker = application.hasInit !== undefined;
+  const environment = { ...(isLikeDocker ? { HOSTNAME: hostnameOf(spec) } : {}), ...spec.init.environment };
+  const variables = Object.entries(environment).map(([name, value]) => `${name}=${value}`);
+  const mapped = [...new Set(isLikeDocker ? [gid, ...groups] : groups)].filter((group) => hostIdOf(spec.idmap, 'gid', group) !== undefined);
+  const role = isFirstProcess(application) ? 'init' : 'child';
+  const options = optionLetters(application);
   const process = [uid, gid, mapped.join(','), cwd, stopSignalOf(application), role, boundingSet(spec, application), options];
   const fields = [...process, variables.length, ...variables, ...command];
   // No DHCP client reports a shared network as ready.
   return `0${spec.sharedNetwork === undefined ? 0 : 1}${fields.map((field) => `${field}\0`).join('')}`;
+}
+
+function optionLetters(application: ApplicationSpec): string {
+  const options = {
+    n: application.noNewPrivileges,
+    r: application.readonlyRoot,
+    p: application.hasTerminal === false,
+    e: application.hasEmptyInput,
+    t: application.hasTerminal ?? !isFirstProcess(application),
+    u: application.hasInit,
+  };
+  return Object.entries(options)
+    .map(([letter, isSet]) => (isSet === true ? letter : ''))
+    .join('');
 }
 
 function boundingSet({ privileged, config }: ContainerSpec, { capabilities }: ApplicationSpec): bigint {
@@ -123,8 +163,15 @@ function sysctlsOf(spec: ContainerSpec): Record<string, string> {
   };
 }
 
-const fileMount = (source: string, target: string): MountSpec => ({
-  ...{ device: target, source, target, readonly: true, recursive: false, isFile: true, idmapped: false, options: [] },
+const fileMount = (source: string, target: string, readonly: boolean): MountSpec => ({
+  device: target,
+  source,
+  target,
+  readonly,
+  recursive: false,
+  isFile: true,
+  idmapped: false,
+  options: [],
 });
 
 /** LXC cannot create them on a read-only root. */

@@ -6,7 +6,7 @@ import type { ContainerSpec } from '../spec/instance-spec.js';
 import { existsSync } from '../../host/lanes/blocking.js';
 import { readFile, writeFile } from '../../host/lanes/files.js';
 import { leaveService } from '../../host/programs/own-protection.js';
-import type { ApplicationFiles } from './application-files.js';
+import { type ApplicationFiles, asStarted } from './application-files.js';
 import { dhcpCommand, dhcpComplaint, saveDhcpCommand } from './application-network.js';
 import type { SidecarAgent } from './sidecar-agent.js';
 
@@ -50,7 +50,7 @@ export class DhcpClient {
   /** Starts a new client for a changed set of NICs. @throws Fault `internal` */
   replace(spec: ContainerSpec): Promise<void> {
     return this.serially(async () => {
-      await saveDhcpCommand(this.files, dhcpCommand(this.sidecarPath, this.files, spec));
+      await saveDhcpCommand(this.files, dhcpCommand(this.sidecarPath, await asStarted(this.files), spec));
       const former = await this.recorded();
       if (former !== undefined) signalProcess(former, 'SIGKILL');
       this.watch(await this.start());

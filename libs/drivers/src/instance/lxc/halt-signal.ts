@@ -30,11 +30,11 @@ export function configuredHaltSignal(raw: string | undefined): number | undefine
 }
 
 /** Whether a process handles a signal, by itself or by a descriptor: otherwise the first process of a container ignores it. */
-function isHandled(status: string, signal: number): boolean {
+const isHandled = (status: string, signal: number): boolean => isInMasks(status, signal, ['SigBlk', 'SigCgt']);
+
+export function isInMasks(status: string, signal: number, masks: readonly string[]): boolean {
   const bit = 1n << BigInt(signal - 1);
-  return ['SigBlk', 'SigCgt'].some(
-    (mask) => (BigInt(`0x${new RegExp(`^${mask}:\\s+([0-9a-f]+)$`, 'm').exec(status)?.[1] ?? '0'}`) & bit) !== 0n,
-  );
+  return masks.some((mask) => (BigInt(`0x${new RegExp(`^${mask}:\\s+([0-9a-f]+)$`, 'm').exec(status)?.[1] ?? '0'}`) & bit) !== 0n);
 }
 
 /**

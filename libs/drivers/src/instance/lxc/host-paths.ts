@@ -58,9 +58,14 @@ async function withTree(devicesDir: string, { key, idmap: ranges }: Container, m
   const idmap = confined !== undefined || isInDev(real) ? [] : ranges;
   // A staged mount could not propagate to the host, which a privileged container may want.
   if (confined === undefined && idmap.length === 0 && !(recursive && readonly)) return mount;
-  const points = recursive ? await mountPointsBelow(real === '/' ? '' : real) : [];
-  const below = [...new Set(points.map((point) => relative(real, point)))].filter((path) => path !== '').sort();
+  const below = recursive ? await mountPointsIn(real) : [];
   const part: Subdirectory = confined ?? { kind: 'part', directory: isFile ? dirname(real) : real, path: isFile ? basename(real) : '.' };
   const source = join(devicesDir, key, `disk.${encodeURIComponent(mount.device)}`);
   return { ...mount, source, made: { ...part, tree: { below, idmap, readonly } } };
+}
+
+/** Relative to the directory, parents first. */
+export async function mountPointsIn(directory: string): Promise<string[]> {
+  const points = await mountPointsBelow(directory === '/' ? '' : directory);
+  return [...new Set(points.map((point) => relative(directory, point)))].filter((path) => path !== '').sort();
 }

@@ -5,7 +5,7 @@ import { writingOnlyIn } from '../../storage/transport/enclosure.js';
 import { idMapText } from '../spec/id-range.js';
 import type { ContainerRoot, Ownership } from '../spec/made-source.js';
 import type { MountSpec } from '../spec/mount.js';
-import { type FileHandle, readdir, rename } from '../../host/lanes/files.js';
+import { type FileHandle, readdir, rename, stat } from '../../host/lanes/files.js';
 import { moveEntries } from '../../host/lanes/move-entries.js';
 import { coveredDirectory } from './mount-target.js';
 import { entryOf, openCreating, openDirectory, overridden, setOwnership } from './volume-directories.js';
@@ -63,6 +63,11 @@ export async function isFilled(copy: InitialCopy): Promise<boolean> {
   } finally {
     await directory.close();
   }
+}
+
+/** Whether a volume is as its driver has made it: empty, and only root can list it. */
+export async function isUntouched(volume: string): Promise<boolean> {
+  return ((await stat(volume)).mode & 0o7777) === 0o711 && !hasContent(await readdir(volume));
 }
 
 const hasContent = (names: readonly string[]): boolean => names.some((name) => !NOT_CONTENT.has(name));

@@ -58,6 +58,8 @@ export interface LxcConfigInput {
   readonly hostCommands?: ReadonlyMap<string, readonly string[]>;
   /** For an application container: see `dhcpCommand`. */
   readonly networkCommand?: readonly string[] | undefined;
+  /** For an application container without a terminal: see output.c. */
+  readonly outputCommand?: readonly string[] | undefined;
   /** See `mountedDeviceRules`. */
   readonly mountedDevices?: readonly string[];
   /** `0,2-3`; undefined leaves the container all CPUs. */
@@ -99,9 +101,9 @@ type Line = readonly [key: string, value: string];
 export function renderLxcConfig(input: LxcConfigInput): string {
   const { spec, host, files } = input;
   const lines: Line[] = [
-    ...consoleLines(spec, files),
+    ...consoleLines(input),
     ...baseLines(spec, host),
-    ...hookLines(spec, files),
+    ...hookLines(input),
     ...bpffsLines(spec, files),
     ...securityLines(spec, host, files),
     ...deviceLines(input),
@@ -126,7 +128,8 @@ function oneLine(key: string, value: string): string {
   return value;
 }
 
-function consoleLines({ init, config }: ContainerSpec, files: LxcFiles): Line[] {
+function consoleLines({ spec: { init, config }, files, outputCommand }: LxcConfigInput): Line[] {
+  if (outputCommand !== undefined) return [['lxc.hook.start-host', outputCommand.map(shellWord).join(' ')]];
   const isApplication = init.application !== undefined;
   return [
     // Written as it comes, kept to this size (`auto` is 128 KiB) and one older file: readable without asking the monitor.
@@ -165,15 +168,18 @@ function baseLines(spec: ContainerSpec, host: LxcHost): Line[] {
 
 function autoMounts(spec: ContainerSpec, host: LxcHost): string {
   const kernel = spec.privileged ? 'proc:mixed sys:mixed' : needsHostSysfs(spec) ? 'proc:rw' : 'proc:rw sys:rw';
-  return `${kernel} ${host.cgroups.kind === 'unified' ? 'cgroup:rw:force' : 'cgroup:mixed'}`;
+  if (host.cgroups.kind === 'unified') return `${kernel} cgroup:rw:force`;
+  // Without `force`, LXC leaves this mount to the container. Java and others read their limits there.
+  const cannotMount = spec.init.application?.hasInit !== undefined && spec.init.application.capabilities?.includes('sys_admin') === false;
+  return `${kernel} ${cannotMount && !needsHostSysfs(spec) ? 'cgroup:ro:force' : 'cgroup:mixed'}`;
 }
 
-function hookLines(spec: ContainerSpec, files: LxcFiles): Line[] {
+function hookLines({ spec, files, outputCommand }: LxcConfigInput): Line[] {
   const call = `${shellWord(files.sidecarPath)} hook ${shellWord(files.runDir)} ${shellWord(spec.key)}`;
   return [
     ['lxc.hook.version', '1'],
     ['lxc.hook.start-host', `${call} start`],
-    ...(files.isIntercepted === true ? [['lxc.hook.stop', `${call} drain`] as const] : []),
+    ...(files.isIntercepted === true || outputCommand !== undefined ? [['lxc.hook.stop', `${call} drain`] as const] : []),
     ['lxc.hook.post-stop', `${call} stop`],
   ];
 }

@@ -3,14 +3,14 @@ import type { Undo } from '@incus/base/undo.js';
 import { ipBatch } from '../../host/network/ip.js';
 import { run } from '../../host/programs/process.js';
 import type { ProcessIdentity } from '../../host/kernel/detached.js';
-import type { MountSpec } from '../spec/mount.js';
+import { byDepth, isBelow, type MountSpec } from '../spec/mount.js';
 import type { NicSpec } from '../spec/nic.js';
 import { type DeviceChanges, hasHostSide, hostMtuOf } from '../spec/device-changes.js';
 import { adjustHostSide, placingLines, runHostCommands } from '../nics/host-interface.js';
 import type { NicHostSide } from '../nics/nic-host-side.js';
 import type { MadeSources } from './made-sources.js';
 import { innerLines } from '../nics/routed-addresses.js';
-import { mountTarget } from './mount-target.js';
+import { mountTarget, type Target } from './mount-target.js';
 import type { NicLimits } from '../nics/nic-limits.js';
 import { bindPort } from '../nics/switch-ports.js';
 import { ignoreRouters } from '../../host/network/forwarding.js';
@@ -54,15 +54,18 @@ export class LiveDevices {
     private readonly resolve: (mount: MountSpec) => Promise<MountSpec>,
   ) {}
 
-  /** Removes before it adds: a target or a name may pass from one device to another. */
-  async changeMounts({ removed, added }: DeviceChanges<MountSpec>, undo: Undo): Promise<void> {
+  /**
+   * Removes before it adds: a target or a name may pass from one device to another.
+   * @param kept The other mounts, which stay in view when one above them comes or goes.
+   */
+  async changeMounts({ removed, added }: DeviceChanges<MountSpec>, kept: readonly Target[], undo: Undo): Promise<void> {
     for (const mount of removed) {
-      await this.unmount(mount);
-      undo.add(`mount ${mount.device} again`, () => this.mount(mount));
+      await this.unmount(mount, kept);
+      undo.add(`mount ${mount.device} again`, () => this.mount(mount, kept));
     }
-    for (const mount of added) {
-      await this.mount(mount);
-      undo.add(`unmount ${mount.device}`, () => this.unmount(mount));
+    for (const mount of added.toSorted(byDepth)) {
+      await this.mount(mount, kept);
+      undo.add(`unmount ${mount.device}`, () => this.unmount(mount, kept));
     }
   }
 
@@ -81,11 +84,11 @@ export class LiveDevices {
     }
   }
 
-  private async mount(given: MountSpec): Promise<void> {
+  private async mount(given: MountSpec, kept: readonly Target[]): Promise<void> {
     const mount = await this.resolve(given);
     await this.sources.make(mount);
     try {
-      if (mount.shadowed !== true) await this.mountMade(mount);
+      if (mount.shadowed !== true) await this.mountMade(mount, kept);
       await this.sources.mounted(mount);
     } catch (error) {
       await this.sources.remove(mount);
@@ -93,28 +96,43 @@ export class LiveDevices {
     }
   }
 
-  private async mountMade(mount: MountSpec): Promise<void> {
+  private async mountMade(mount: MountSpec, kept: readonly Target[]): Promise<void> {
+    const target = await this.target(mount);
     await this.sidecar(`Failed to add mount for device "${mount.device}"`, [
       'mount',
       ...this.task(),
       mount.source,
-      await this.target(mount),
+      target,
       liveMountOptions(mount).join(','),
+      ...(await this.innerTargets(mount, target, kept)),
     ]);
   }
 
-  private async unmount(mount: MountSpec): Promise<void> {
+  private async unmount(mount: MountSpec, kept: readonly Target[]): Promise<void> {
     if (mount.shadowed !== true) {
       const target = await this.target(mount);
       // Only device files in /dev go away with their device: everything else may have been there before it.
       const placeholder = mount.made?.kind === 'node' && target.startsWith('/dev/') ? ['placeholder'] : [];
-      await this.sidecar(`Failed to remove mount of device "${mount.device}"`, ['unmount', ...this.task(), target, ...placeholder]);
+      const inner = await this.innerTargets(mount, target, kept);
+      await this.sidecar(`Failed to remove mount of device "${mount.device}"`, [
+        'unmount',
+        ...this.task(),
+        target,
+        ...placeholder,
+        ...inner,
+      ]);
     }
     await this.sources.remove(mount);
   }
 
+  /** Does not look at unrelated mounts, whose disks may be stalled. @param target Where `mount` leads to. */
+  private async innerTargets(mount: Target, target: string, kept: readonly Target[]): Promise<string[]> {
+    const inner = kept.filter((other) => isBelow(other, mount) || isBelow(other, { target })).sort(byDepth);
+    return Promise.all(inner.map((other) => this.target(other)));
+  }
+
   /** The container may change a link concurrently. The mount is made with the container's own rights, so it gains nothing by that. */
-  private target(mount: MountSpec): Promise<string> {
+  private target(mount: Target): Promise<string> {
     return mountTarget(`/proc/${this.init.pid}/root`, mount);
   }
 

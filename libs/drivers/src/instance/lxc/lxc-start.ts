@@ -118,7 +118,8 @@ async function tryToStart(
   const networkCommand =
     application === undefined || spec.sharedNetwork !== undefined ? undefined : dhcpCommand(paths.sidecarPath, application, spec);
   if (application !== undefined && networkCommand !== undefined) await saveDhcpCommand(application, networkCommand);
-  await writeFile(files.config, renderLxcConfig({ ...input, networkCommand }), { mode: 0o640 });
+  const outputCommand = outputCommandOf(paths, files, spec);
+  await writeFile(files.config, renderLxcConfig({ ...input, networkCommand, outputCommand }), { mode: 0o640 });
   // Not in the configuration: with `lxc.log.file` there, the tool of LXC 6.0.4 leaves the log empty.
   const log = ['--logfile', files.logFile, '--logpriority', logLevelOf(spec.config, application !== undefined)];
   const tool = ['lxc-start', '--daemon', '-P', paths.lxcPath, '-n', spec.key, '-f', files.config, ...log] as const;
@@ -132,6 +133,12 @@ async function tryToStart(
   await writeFile(files.startLog, stderr, { mode: 0o640 });
   const complaint = application === undefined ? '' : await dhcpComplaint(application);
   return { exitCode, stderr, errors: [...(complaint === '' ? [] : [complaint]), ...(await startErrors(files))] };
+}
+
+function outputCommandOf(paths: LxcPaths, { consoleLogFile }: InstanceFiles, { key, init, config }: ContainerSpec): string[] | undefined {
+  if (init.application?.hasTerminal !== false) return undefined;
+  const { outputRecord, output } = applicationFilesOf(paths, key);
+  return [paths.sidecarPath, 'output', outputRecord, output, consoleLogFile, String(outputLimits(config).fileBytes)];
 }
 
 /** Why the last start failed, most telling line first. Empty when it did not. */

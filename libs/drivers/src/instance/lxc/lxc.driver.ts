@@ -76,9 +76,13 @@ import type { Helper } from './running-container.js';
 import { mappedRootOf, requireOwnerRuns, requireOwnNetwork, sharedNetworkOf } from './shared-network.js';
 import { SidecarAgent } from './sidecar-agent.js';
 import { applicationFilesOf } from './application-files.js';
-import { applicationHaltSignal, prepareApplication, releaseApplication } from './application-start.js';
+import { applicationHaltSignal, applicationTargets, prepareApplication, releaseApplication } from './application-start.js';
 import { ContainerMeter } from './container-meter.js';
 import { notRunning, RunningContainers } from './running-containers.js';
+import { withMappedParents } from './nested-mounts.js';
+import { wouldDiscard } from './discarded-signals.js';
+import { isFalse } from '@incus/api/values/go-text.js';
+import { hostnameVariable } from './application-names.js';
 
 /** Time for a killed container's processes to go and its monitor to clean up, in milliseconds. Usually under 30. */
 const KILL_WAIT_MS = 30_000;
@@ -179,16 +183,19 @@ export class LxcDriver
       for (const mount of spec.mounts) present.push(await withHostPath(this.paths, spec, mount));
       const mounts = await withReachableSources({ ...spec, mounts: present }, this.paths.devicesDir);
       const root = mappedRootOf({ ...spec, sharedNetwork }, this.paths);
-      const sources = root === undefined ? mounts : [root, ...mounts];
-      await this.sources.protect({ ...spec, mounts: sources });
-      for (const mount of sources) await this.sources.make(mount);
+      const sources = root === undefined ? [...mounts] : [root, ...mounts];
+      await this.sources.makeAll(spec, sources);
       const [{ application }, own] = [spec.init, applicationFilesOf(this.paths, spec.key)];
       await withGivenFiles(join(this.paths.devicesDir, spec.key), spec, async (given) => {
         const staged = { ...spec, mounts: [...mounts, ...given], sharedNetwork };
         const prepared = application === undefined ? staged : await prepareApplication(staged, application, own, this.paths.sidecarPath);
         const rootfsPath = root?.source ?? spec.rootfsPath;
         const resolved = { ...prepared, rootfsPath, mounts: await mountsAtStart(spec.rootfsPath, prepared.mounts) };
-        await withStartAdditions(this.paths, confined, resolved, (host, complete) =>
+        const ordered = await withMappedParents(resolved, this.paths.devicesDir);
+        const parents = ordered.filter((mount) => !resolved.mounts.includes(mount));
+        await this.sources.makeAll(spec, parents);
+        sources.unshift(...parents);
+        await withStartAdditions(this.paths, confined, { ...resolved, mounts: ordered }, (host, complete) =>
           startContainer(this.paths, host, complete, cpus === undefined ? undefined : formatCpuset(cpus)),
         );
       });
@@ -236,7 +243,8 @@ export class LxcDriver
       const signal = await haltSignal(spec.config['raw.lxc'], ofApplication, init.pid);
       // A frozen init would handle the signal only when thawed.
       if (await this.isFrozen(spec)) await this.unfreeze(spec);
-      if (isRunning(init)) process.kill(init.pid, signal);
+      const isLost = signal === ofApplication && isFalse(spec.config['oci.init']) && (await wouldDiscard(init.pid, signal));
+      if (isRunning(init)) process.kill(init.pid, isLost ? 'SIGKILL' : signal);
     } catch (error) {
       // The container stopped by itself, which is the requested result.
       if (isRunning(init)) throw error;
@@ -337,7 +345,9 @@ export class LxcDriver
       undo.add('restore access to devices', () => allowDevices(this.paths, container, after, { ...before, mounts }));
       await allowDevices(this.paths, container, { ...before, mounts }, after);
       await this.sources.protect(after);
-      await devices.changeMounts(mountChanges(mounts, after.mounts), undo);
+      const changes = mountChanges(mounts, after.mounts);
+      const kept = [...after.mounts.filter((mount) => !changes.added.includes(mount)), ...applicationTargets(before.config)];
+      await devices.changeMounts(changes, kept, undo);
       const delegate = ({ datasets }: ContainerSpec): Promise<void> =>
         delegateDatasets(filesOf(this.paths, after.key).datasets, container.record.init.pid, datasets);
       undo.add('restore delegated datasets', () => delegate(before));
@@ -384,7 +394,8 @@ export class LxcDriver
       oomPriority: oomPriorityOf(spec.config),
       filterCache,
     };
-    return execInside(place, request).catch((error: unknown) => {
+    const environment = { ...(await hostnameVariable(spec, applicationFilesOf(this.paths, spec.key))), ...request.environment };
+    return execInside(place, { ...request, environment }).catch((error: unknown) => {
       // This is the real cause, whatever error the sidecar reported.
       if (!isRunning(record.init)) throw notRunning(error);
       throw error;

@@ -33,6 +33,11 @@ export class MadeSources {
     await chmod(directory, 0o710);
   }
 
+  async makeAll(spec: ContainerSpec, mounts: readonly MountSpec[]): Promise<void> {
+    await this.protect({ ...spec, mounts });
+    for (const mount of mounts) await this.make(mount);
+  }
+
   /** Before the mount. */
   async make(mount: MountSpec): Promise<void> {
     const { device, source, made } = mount;

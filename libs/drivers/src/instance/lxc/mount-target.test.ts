@@ -47,6 +47,20 @@ describe('targets of mounts', () => {
     expect((await mountsAtStart(root, mounts)).map(({ target }) => target)).toEqual(['/usr/lib', '/usr/lib/far/x']);
   });
 
+  test('a parent comes first, also where only a link makes it one', async () => {
+    const mounts = ['/run/a/b', '/lib/far/x/y', '/etc/x/y/z', '/run/a', '/var/run'].map((target) => ({
+      device: 'd',
+      target,
+    })) as MountSpec[];
+    expect((await mountsAtStart(root, mounts)).map(({ target }) => target)).toEqual([
+      '/run',
+      '/run/a',
+      '/run/a/b',
+      '/etc/x/y',
+      '/etc/x/y/z',
+    ]);
+  });
+
   test('a link in an earlier mount is followed inside the instance', async () => {
     const mounts = ['/data', '/data/run/x'].map((target) => ({ device: 'd', target, source: join(root, 'var') })) as MountSpec[];
     expect((await mountsAtStart(root, mounts)).map(({ target }) => target)).toEqual(['/data', '/run/x']);

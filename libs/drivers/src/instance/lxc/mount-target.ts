@@ -1,6 +1,6 @@
 import { invalid } from '@incus/base/fault.js';
 import { ifPresent, isMissing } from '../../host/files/if-present.js';
-import type { MountSpec } from '../spec/mount.js';
+import { byDepth, type MountSpec } from '../spec/mount.js';
 import { lstat, readlink } from '../../host/lanes/files.js';
 
 /** As many as the kernel follows. */
@@ -12,7 +12,7 @@ interface Cover {
   readonly source?: string;
 }
 
-type Target = Pick<MountSpec, 'device' | 'target'>;
+export type Target = Pick<MountSpec, 'device' | 'target'>;
 
 /**
  * Where a mount's target leads to inside the instance, without links. LXC refuses targets with a link in them when an instance
@@ -56,17 +56,18 @@ export async function coveredDirectory(root: string, mount: Target): Promise<str
   return (await ifPresent(lstat(root + target)))?.isDirectory() === true ? target.slice(1) : undefined;
 }
 
-/** Mounts with the targets that they have when an instance starts. */
+/** Mounts with the targets that they have when an instance starts, parents first. */
 export async function mountsAtStart(root: string, mounts: readonly MountSpec[]): Promise<MountSpec[]> {
   // LXC mounts a new file system there.
   const covers: Cover[] = [{ target: '/dev' }];
   const resolved: MountSpec[] = [];
-  for (const mount of mounts) {
+  for (const mount of mounts.toSorted(byDepth)) {
     const target = await mountTarget(root, mount, covers);
     if (mount.shadowed !== true) covers.push({ target, source: mount.source });
     resolved.push({ ...mount, target });
   }
-  return resolved;
+  // A link can lead to a different depth.
+  return resolved.sort(byDepth);
 }
 
 /** @throws the error, unless it says that the path is missing or is not a link */

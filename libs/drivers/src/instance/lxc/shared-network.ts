@@ -8,7 +8,7 @@ import type { ContainerSpec, SharedNetwork } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
 import { existsSync } from '../../host/lanes/blocking.js';
 import { readFile } from '../../host/lanes/files.js';
-import { type ApplicationFiles, applicationFilesOf } from './application-files.js';
+import { type ApplicationFiles, applicationFilesOf, asStarted } from './application-files.js';
 
 type Paths = Parameters<typeof applicationFilesOf>[0];
 
@@ -31,8 +31,9 @@ export async function sharedNetworkOf(
   if (!existsSync(files.dhcpRecord)) throw refusal('it must be an application container without oci.network');
   if (!(await hasSameIds(spec, init)))
     throw refusal('the two have different ID maps. Give both the same security.privileged, and unset security.idmap.isolated');
-  const hostname = (await readFile(files.hostname, 'utf8')).trim();
-  return { kind: 'instance', name, init, hostname, hosts: files.hosts, resolvConf: files.resolvConf };
+  const hostname = (await readFile(files.givenHostname, 'utf8')).trim();
+  const { hosts, resolvConf } = await asStarted(files);
+  return { kind: 'instance', name, init, hostname, hosts, resolvConf, isWritable: hosts === files.hosts };
 }
 
 /** The container joins the user namespace too, which owns the network. */

@@ -1,6 +1,6 @@
 import { invalid } from '@incus/base/fault.js';
 import type { DiskSpec } from './disk.js';
-import type { HostPathSpec } from './mount.js';
+import { byDepth, type HostPathSpec } from './mount.js';
 import type { NicSpec, VmNicSpec } from './nic.js';
 
 /** The difference between the devices of two specs, as a running instance would notice it. */
@@ -29,10 +29,8 @@ const AT_NEXT_START: ReadonlySet<string> = new Set(['owners', 'missing', 'bytes'
 export function mountChanges<T extends HostPathSpec>(before: readonly T[], after: readonly T[]): DeviceChanges<T> {
   const keyOf = (mount: T): string => JSON.stringify(mount, (key, value: unknown) => (AT_NEXT_START.has(key) ? undefined : value));
   const { removed, added } = replacements(before, after, keyOf);
-  return { removed: removed.toSorted((a, b) => depth(b) - depth(a)), added, adjusted: [] };
+  return { removed: removed.toSorted((a, b) => byDepth(b, a)), added, adjusted: [] };
 }
-
-const depth = (mount: HostPathSpec): number => mount.target.split('/').length;
 
 /** A NIC is replaced when its name, host name or MAC address changes. A Linux bridge, MTU and routes are changed in place. */
 export function nicChanges<T extends VmNicSpec>(before: readonly T[], after: readonly T[]): DeviceChanges<T> {

@@ -42,7 +42,7 @@ export interface ContainerSpec extends CommonSpec {
   readonly idmap: readonly IdRange[];
   readonly rootfsPath: string;
   readonly rootReadonly: boolean;
-  /** Directories, files and device nodes, in mount order. */
+  /** Directories, files and device nodes. The driver mounts parents first. */
   readonly mounts: readonly MountSpec[];
   readonly nics: readonly NicSpec[];
   /** I/O limits, each for the block device that holds a path of the host, or that has a number such as `8:0`. */
@@ -65,6 +65,7 @@ export type SharedNetwork =
       /** Paths on the host. */
       readonly hosts: string;
       readonly resolvConf: string;
+      readonly isWritable: boolean;
     };
 
 /** What a container runs. */
@@ -84,6 +85,11 @@ export interface ApplicationSpec {
   readonly stopSignal: string;
   /** The bounding set, by names such as `net_raw`. Undefined: all that the container has. */
   readonly capabilities?: readonly string[] | undefined;
+  /** Whether the command runs below our init, which then has its user. Undefined: below one of root, unless it is a known init itself. */
+  readonly hasInit?: boolean | undefined;
+  /** False: its output is a pipe. Undefined: it has the console, but as process 1 not as its controlling terminal. */
+  readonly hasTerminal?: boolean | undefined;
+  readonly hasEmptyInput?: boolean;
   readonly noNewPrivileges?: boolean;
   /** The root file system becomes read-only once its mount points and `cwd` exist. */
   readonly readonlyRoot?: boolean;

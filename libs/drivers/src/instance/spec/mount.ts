@@ -40,3 +40,13 @@ export interface ShareSpec extends HostPathSpec {
   /** The only file owners that the guest sees and can set. Default: all, with the IDs of the host. */
   readonly owners?: readonly IdRange[];
 }
+
+type Placed = Pick<HostPathSpec, 'target'>;
+
+const depthOf = ({ target }: Placed): number => target.split('/').filter((name) => name !== '').length;
+
+/** Sorts each mount before those below it. */
+export const byDepth = (a: Placed, b: Placed): number => depthOf(a) - depthOf(b);
+
+export const isBelow = (inner: Placed, outer: Placed): boolean =>
+  depthOf(inner) > depthOf(outer) && inner.target.startsWith(outer.target.replace(/\/?$/, '/'));

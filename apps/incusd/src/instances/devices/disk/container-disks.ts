@@ -12,7 +12,7 @@ import { attachedDisks, isDiskRequired } from './disk-selectors.js';
 import type { DiskSources } from './disk-sources.js';
 import { limitsOf } from './io-limits.js';
 import { isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
-import { chosenOwnership, rootOwnership } from './initial-ownership.js';
+import { chosenOwnership, newDirectoryMode, rootOwnership } from './initial-ownership.js';
 import { pathOf, RenderedDisks } from './rendered-disks.js';
 
 /** Turns the disk devices of a container into mounts, I/O limits and delegated datasets. */
@@ -109,7 +109,9 @@ export class ContainerDisks {
       const { path, isUnmapped } = await this.volumes.custom(pool, instance.project, volume);
       if (inside.length === 0) return { path, isUnmapped, source: path };
       const stored = isUnmapped ? instance.idmap : [];
-      const missing = isDiskRequired(device) ? { ...rootOwnership(stored), ...chosenOwnership(device, stored) } : undefined;
+      const missing = isDiskRequired(device)
+        ? { ...rootOwnership(stored, newDirectoryMode(instance.config)), ...chosenOwnership(device, stored) }
+        : undefined;
       return { path: join(path, ...inside), isUnmapped, ...this.sources.part(instance, name, path, inside.join('/'), missing) };
     }
     if (source.startsWith('ceph:') || source.startsWith('cloud-init:') || source.startsWith('agent:')) {

@@ -1,0 +1,118 @@
+/*
+ * output RECORD PIPE LOG BYTES
+ *
+ * Writes the console log of an application container that has no terminal, until its first process, LXC_PID, has ended. As with LXC,
+ * a LOG of BYTES becomes LOG.1. It goes on in the background, where it does not depend on the daemon. RECORD gets its process.
+ *
+ * The console gets a copy, for clients that are attached. LXC could not log that: it stops reading when the container ends.
+ */
+#define _GNU_SOURCE
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "sidecar.h"
+
+enum { RECORD = 2, PIPE, LOG, BYTES, ARGUMENTS };
+
+struct log {
+	const char *path;
+	off_t limit;
+	int fd;
+};
+
+static bool open_log(struct log *log)
+{
+	if (log->fd < 0)
+		log->fd = open(log->path, O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	return log->fd >= 0;
+}
+
+static bool rotate(struct log *log)
+{
+	char older[PATH_MAX];
+
+	snprintf(older, sizeof(older), "%s.1", log->path);
+	close(log->fd);
+	log->fd = -1;
+	return rename(log->path, older) == 0 || errno == ENOENT;
+}
+
+/* What a full disk does not take is dropped, so that the command goes on. The daemon may empty the file at any time. */
+static void append(struct log *log, const char *text, off_t size)
+{
+	struct stat file;
+
+	while (size > 0 && open_log(log) && fstat(log->fd, &file) == 0) {
+		off_t room = log->limit - file.st_size, part = size < room ? size : room;
+
+		if (room <= 0 && rotate(log))
+			continue;
+		if (room <= 0 || write_all(log->fd, text, (size_t)part) < 0)
+			return;
+		text += part;
+		size -= part;
+	}
+}
+
+/* Returns the number of bytes. A console that is full misses them. */
+static ssize_t copy(int source, struct log *log, int console)
+{
+	static char text[64 * 1024];
+	ssize_t size = read(source, text, sizeof(text));
+
+	if (size <= 0)
+		return 0;
+	append(log, text, size);
+	write_all(console, text, (size_t)size);
+	return size;
+}
+
+/* The process is still that of LXC. */
+static int open_console(pid_t pid)
+{
+	char path[64];
+
+	snprintf(path, sizeof(path), "/proc/%d/fd/0", pid);
+	int fd = open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+
+	return isatty(fd) ? fd : -1;
+}
+
+int command_output(int argc, char **argv)
+{
+	struct task init;
+
+	if (argc != ARGUMENTS || getenv("LXC_PID") == NULL) {
+		complain("usage: output RECORD PIPE LOG BYTES");
+		return 2;
+	}
+	pid_t pid = (pid_t)number_of(getenv("LXC_PID"), "LXC_PID");
+	struct log log = { .path = argv[LOG], .limit = number_of(argv[BYTES], "size"), .fd = -1 };
+	int parent = hook_detach(), console = open_console(pid), null = open("/dev/null", O_RDWR | O_CLOEXEC);
+	/* Also for writing, so that it does not end while the container has it closed. */
+	int source = open(argv[PIPE], O_RDWR | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
+
+	if (null < 0 || source < 0 || !open_log(&log) || task_open(&init, pid, task_start_time(pid)) < 0)
+		fail("open the output of the container");
+	task_record_self(argv[RECORD]);
+	/* LXC reads these streams to their end. */
+	for (int stream = 0; stream <= 2; stream++)
+		dup2(null, stream);
+	if (write(parent, "", 1) != 1)
+		return 1;
+	close(parent);
+	struct pollfd waits[] = { { .fd = init.pidfd, .events = POLLIN }, { .fd = source, .events = POLLIN } };
+
+	while (poll(waits, 2, -1) < 0 || waits[0].revents == 0)
+		copy(source, &log, console);
+	/* No more than the pipe holds: the container may have passed its end to a process that lives on. */
+	for (ssize_t left = fcntl(source, F_GETPIPE_SZ), size; left > 0 && (size = copy(source, &log, console)) > 0;)
+		left -= size;
+	return 0;
+}
