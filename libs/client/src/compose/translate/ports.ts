@@ -40,5 +40,13 @@ export function portDevices(ports: YamlValue, stack: Stack, isOnMesh: boolean): 
       });
     }
   }
-  return devices;
+  return withoutTwins(devices);
+}
+
+/** A proxy on `0.0.0.0` takes both families, so the same one on `[::]` would conflict with it. */
+function withoutTwins(devices: DevicesMap): DevicesMap {
+  const isTwin = ({ listen = '', connect }: ConfigMap): boolean =>
+    /:\[::\]:[1-9]/.test(listen) &&
+    Object.values(devices).some((other) => other['listen'] === listen.replace('[::]', '0.0.0.0') && other['connect'] === connect);
+  return Object.fromEntries(Object.entries(devices).filter(([, device]) => !isTwin(device)));
 }
