@@ -58,6 +58,7 @@ export class StacksService {
 
   /** A stack keeps its layout as long as it has instances. */
   layout(caller: Caller, name: string): Promise<StackLayout> {
+    const hasProcessKeys = this.peers.gate.has('serviceProcesses');
     const hasData = this.peers.gate.has('stackData');
     return this.store.read((view) => {
       const services = servicesOf(view, caller.project, STACK_SET_PREFIX + name, {}).filter(({ object }) =>
@@ -67,7 +68,13 @@ export class StacksService {
       const plain = `the stack uses the network of the default profile. To change that, run "incus stack down ${name}", which keeps its volumes`;
       const reason = services.length === 0 ? whyNoNetworks(view, caller) : isPlain ? whyNoNetworks(view, caller) || plain : '';
       const objects = objectsOfSets(view, markPrefix(caller.project, STACK_SET_PREFIX + name), KINDS);
-      const layout = { own_networks: reason === '', reason, exists: objects.some((one) => mayRequest(view, caller, 'GET', one)) };
+      const earlier = services.flatMap(({ instance }) => (instance.config['oci.init'] ? [] : [serviceNameOf(instance)]));
+      const layout = {
+        own_networks: reason === '',
+        reason,
+        exists: objects.some((one) => mayRequest(view, caller, 'GET', one)),
+        ...(hasProcessKeys ? { earlier_services: earlier } : {}),
+      };
       return hasData ? { ...layout, data: stackDataOf(view, caller, STACK_SET_PREFIX + name, services) } : layout;
     });
   }

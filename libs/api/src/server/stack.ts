@@ -69,6 +69,8 @@ export interface StackLayout {
   readonly own_networks: boolean;
   /** Why not, and the way out. */
   readonly reason: string;
+  /** The services that exist without `oci.init`, and keep their init and terminal. Absent if the server lacks that key. */
+  readonly earlier_services?: readonly string[];
   /** The stack has services or volumes. */
   readonly exists?: boolean;
   /** With the extension `x_stack_data`. */

@@ -8,15 +8,15 @@ const words = (text: string): string[] => text.trim().split(/\s+/);
 const TRANSLATED = words(`
   image build container_name depends_on profiles ports volumes volumes_from tmpfs devices networks network_mode links mac_address
   command entrypoint working_dir user environment labels healthcheck restart stop_grace_period privileged sysctls ulimits dns dns_search
-  deploy scale cpus cpuset cpu_shares cpu_quota cpu_period mem_limit memswap_limit pids_limit oom_score_adj platform`);
+  deploy scale cpus cpuset cpu_shares cpu_quota cpu_period mem_limit memswap_limit pids_limit oom_score_adj platform init tty stdin_open`);
 
 /** These need the keys that came with stacks. */
 const NEWER = words(`
   hostname domainname extra_hosts dns_opt cap_add cap_drop security_opt shm_size read_only group_add secrets configs logging
   stop_signal pull_policy`);
 
-/** Every application container has an init and a terminal. The others change nothing in a container of Docker on cgroups v2 either. */
-const WITHOUT_EFFECT = words('init tty stdin_open expose attach develop annotations mem_swappiness oom_kill_disable');
+/** These change nothing in a container of Docker on cgroups v2 either. */
+const WITHOUT_EFFECT = words('expose attach develop annotations mem_swappiness oom_kill_disable');
 
 /** Keys that are accepted with the values that describe every container here. */
 const FIXED: Readonly<Record<string, readonly string[]>> = {
@@ -28,6 +28,8 @@ const FIXED: Readonly<Record<string, readonly string[]>> = {
   isolation: ['default'],
   runtime: ['runc', 'crun'],
 };
+
+export const SERVICE_KEYS: readonly string[] = [...TRANSLATED, ...WITHOUT_EFFECT, ...NEWER];
 
 export const SOCKET_ADVICE =
   'This server runs no Docker daemon. Remove it and configure the service without Docker, or run Docker in a system container';
@@ -56,7 +58,7 @@ const SWARM = words('mode endpoint_mode labels update_config rollback_config pla
 export function requireSupportedKeys(service: YamlValue, { server }: Stack): void {
   const fixed = Object.entries(FIXED).flatMap(([key, values]) => (['', ...values].includes(service.get(key).text()) ? [key] : []));
   const problems = [
-    ...unknownKeys(service, [...TRANSLATED, ...WITHOUT_EFFECT, ...fixed, ...(server.hasStacks ? NEWER : [])], ADVICE),
+    ...unknownKeys(service, [...SERVICE_KEYS.filter((key) => server.hasStacks || !NEWER.includes(key)), ...fixed], ADVICE),
     ...unknownKeys(service.get('deploy'), ['resources', 'restart_policy', 'replicas', ...SWARM]),
   ];
   if (problems.length > 0) throw new Error(problems.join('\n'));

@@ -9,6 +9,7 @@ import type { YamlValue } from '../yaml-value.js';
 import { type Dependency, dependenciesOf, depthsOf } from './dependencies.js';
 import { hostDevices } from './host-devices.js';
 import { imageOf } from './image.js';
+import { initKeys } from './init-keys.js';
 import { given, prefixed, unknownKeys } from './known-keys.js';
 import { limitKeys } from './limit-keys.js';
 import { mountsOf } from './mounts.js';
@@ -112,6 +113,7 @@ export class Translation {
       ...(depth === 0 ? {} : { 'boot.autostart.priority': String(-depth), 'boot.stop.priority': String(depth) }),
       ...prefixed('user.', service.get('labels').textMap()),
       ...this.attempt(() => processKeys(service, stack)),
+      ...this.attempt(() => initKeys(key, service, stack)),
       ...this.attempt(() => securityKeys(service, stack)),
       ...this.attempt(() => limitKeys(service)),
       ...connection?.config,

@@ -9,6 +9,7 @@ import { readCompose } from '@incus/client/compose/compose-file.js';
 import type { LoadOptions } from '@incus/client/compose/load/project.js';
 import { splitReference } from '@incus/client/compose/server-facts.js';
 import type { ComposeServer } from '@incus/client/compose/translate/stack.js';
+import { SERVICE_KEYS } from '@incus/client/compose/translate/service-keys.js';
 import { readDocuments } from '../input-files.js';
 import { localFiles } from './local-files.js';
 import type { StackData } from '@incus/api/server/stack-data.js';
@@ -66,6 +67,43 @@ const environmentOf = ({ config }: ApplyObject): Record<string, string> =>
   Object.fromEntries(Object.entries(config).flatMap(([key, value]) => (key.startsWith('environment.') ? [[key.slice(12), value]] : [])));
 
 const network = (key: string): string => stackNetworkName('default', 'app', key);
+
+describe('process 1 and its streams', () => {
+  const withEarlier = (...names: string[]): Partial<ComposeServer> => ({
+    layoutOf: async () => ({ own_networks: true, reason: '', earlier_services: names }),
+  });
+
+  test('a new service gets the defaults of Docker, also beside an earlier one', async () => {
+    expect((await service('', '', withEarlier('db'))).config).toMatchObject({
+      'oci.init': 'false',
+      'oci.tty': 'false',
+      'oci.stdin': 'false',
+    });
+  });
+
+  test('an earlier service stays as it is, with a warning, until its owner sets oci.init', async () => {
+    expect(await service('init: false, tty: true', '', withEarlier('web'))).toEqual(await service(''));
+    expect(warnings).toEqual([expect.stringContaining('incus stack down app')]);
+    const chosen = 'x-incus: { config: { oci.init: "false" } }';
+    expect(await service(chosen, '', withEarlier('web'))).toEqual(await service(chosen, '', withEarlier()));
+  });
+
+  test('false and true have the same result only for keys that change no container in Docker', async () => {
+    const ignored: string[] = [];
+    for (const key of SERVICE_KEYS) {
+      const [off] = await Promise.allSettled([service(`${key}: false`, '', withEarlier())]);
+      const [on] = await Promise.allSettled([service(`${key}: true`, '', withEarlier())]);
+      if (off.status === 'fulfilled' && JSON.stringify(off) === JSON.stringify(on) && warnings.length === 0) ignored.push(key);
+      warnings = [];
+    }
+    expect(ignored).toEqual(['expose', 'attach', 'develop', 'mem_swappiness', 'oom_kill_disable']);
+  });
+});
+
+test('one proxy serves a port on both 0.0.0.0 and [::]', async () => {
+  const { devices } = await service('ports: ["[::]:80:80", "0.0.0.0:80:80", "[::]:81:80"]');
+  expect(Object.values(devices).flatMap(({ listen }) => listen ?? [])).toEqual(['tcp:0.0.0.0:80', 'tcp:[::]:81']);
+});
 
 describe('a file that an earlier release took', () => {
   const text = `x-limits: &limits { mem_limit: 1g }

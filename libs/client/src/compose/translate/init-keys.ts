@@ -1,0 +1,21 @@
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { YamlValue } from '../yaml-value.js';
+import type { Stack } from './stack.js';
+
+/** Process 1 and its streams. A service of an earlier release gets no keys, because they would restart it. */
+export function initKeys(key: string, service: YamlValue, { name, layout, files }: Stack): ConfigMap {
+  const init = service.get('init');
+  const tty = service.get('tty');
+  const stdin = service.get('stdin_open');
+  const earlier = layout.earlier_services;
+  if (earlier !== undefined && (!earlier.includes(key) || service.get('x-incus').get('config').get('oci.init').isGiven)) {
+    // As in Docker, a terminal is the input too.
+    return { 'oci.init': String(init.flag()), 'oci.tty': String(tty.flag()), 'oci.stdin': String(stdin.flag() || tty.flag()) };
+  }
+  const reason =
+    earlier === undefined
+      ? 'on this server, every service has an init and a terminal. Upgrade it'
+      : `the service keeps the init and the terminal that it was created with. Run "incus stack down ${name}", which keeps the volumes, and apply again`;
+  for (const value of [init, tty, stdin]) if (!value.flag(true)) files.warn(value.problem(reason));
+  return {};
+}
