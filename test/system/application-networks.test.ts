@@ -188,7 +188,6 @@ test('a container shares the network of a different one, which can restart', asy
   ours('restart', 'side', '--force');
   expect(lookup('shop-web', 'db')).toEqual([DB]);
   ours('restart', 'shop-web', '--force');
-  ours('restart', 'side', '--force');
   await serves('client', 'http://web:81/cgi-bin/peer');
   expect(launch('lonely', { 'oci.network': 'instance:pihole' }).stderr).toContain('it is not a running container on this server');
 });

@@ -138,6 +138,9 @@ import { OwnLease } from '../protection/healing/own-lease.js';
 import { OwnRequests } from '../core/http/own-requests.js';
 import { WorkflowRecovery } from '../core/workflows/workflow-recovery.js';
 import { workflowKinds } from './workflow-kinds.js';
+import { StartOrder } from '../cluster/evacuation/start-order.js';
+import { BootOrder } from '../instances/startup/boot-order.js';
+import { SharedNetworkRestarts } from '../instances/lifecycle/shared-network-restarts.js';
 
 /** For the rebalancer to undo a move that the stop has cancelled. */
 const CANCELLED_MOVE_MS = 20_000;
@@ -207,6 +210,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
 
     { start: () => recovery.register(recordHandlers(nest)) },
     { start: () => nest.get(Participants).register(changeParticipants(nest)) },
+    { start: () => nest.get(BootOrder).register(nest.get(StartOrder)) },
     { start: () => nest.get(InterruptedUpdates).expect(journal.list('instance-update')) },
     nest.get(Patches),
     // Before the mounts, so that the waits for stalled disks overlap.
@@ -349,6 +353,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
       },
     },
     nest.get(UnhealthyRestarts),
+    nest.get(SharedNetworkRestarts),
     { stop: () => nest.get(PolicyRestarts).stop() },
     nest.get(BackupScheduler),
     nest.get(ColdStart),

@@ -45,6 +45,7 @@ import { BackendReporter } from './health-checks/backend-reporter.js';
 import { HealthMonitor } from './health-checks/health-monitor.js';
 import { PolicyRestarts } from './lifecycle/policy-restarts.js';
 import { StartRetries } from './lifecycle/start-retries.js';
+import { SharedNetworkRestarts } from './lifecycle/shared-network-restarts.js';
 import { UnhealthyRestarts } from './lifecycle/unhealthy-restarts.js';
 import { InstanceFilesController } from './files/instance-files.controller.js';
 import { InstanceFiles } from './files/instance-files.js';
@@ -268,6 +269,7 @@ import { VolumeInstants } from '../storage/custom-volumes/volume-instants.js';
     StartRetries,
     PolicyRestarts,
     UnhealthyRestarts,
+    SharedNetworkRestarts,
     IdMaps,
     InstanceExportKind,
     InstanceExportsService,

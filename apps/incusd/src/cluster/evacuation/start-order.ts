@@ -9,6 +9,7 @@ import { HealthMonitor } from '../../instances/health-checks/health-monitor.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { RemoteInstances } from '../../instances/listing/remote-instances.service.js';
 import { type Service, servicesOf, stackSetOf } from '../../projects/sets/stack-services.js';
+import type { StartCondition, StartConditions } from '../../instances/startup/start-conditions.port.js';
 import { StoreOf } from '../../core/store.port.js';
 import { link } from '../../core/access/caller.js';
 import { watchInstance } from '../../projects/sets/instance-watch.js';
@@ -18,7 +19,7 @@ const CONDITION_MS = 120_000;
 
 /** Starts instances side by side, but each service of a stack after those that it depends on. */
 @Injectable()
-export class StartOrder {
+export class StartOrder implements StartConditions {
   constructor(
     @StoreOf private readonly store: Store,
     @EventHubOf private readonly events: EventHub,
@@ -47,6 +48,20 @@ export class StartOrder {
       if (!turns.has(id)) turns.set(id, start(id));
     }
     await Promise.all(turns.values());
+  }
+
+  conditionsOf(id: number): StartCondition[] {
+    const services = this.store.readNow((view) => servicesAround(view, id));
+    return withDependencies(services, [id]).flatMap((service) =>
+      dependenciesOf(service, services).map(({ instance }): StartCondition => {
+        const condition = conditionOf(service, instance.name);
+        return {
+          id: instance.id,
+          isPending: async () => condition !== 'started' && this.isPending(instance, condition),
+          untilMet: (signal) => this.until(instance, condition, signal),
+        };
+      }),
+    );
   }
 
   private async until(instance: InstanceRecord, condition: ApplyCondition, signal: AbortSignal): Promise<void> {

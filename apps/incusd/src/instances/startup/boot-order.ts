@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { networkOwnerOf } from '@incus/api/instances/oci-network.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
-import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import { listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../../core/clock.js';
@@ -9,6 +9,8 @@ import { within } from '../../core/deadline.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { WorkScheduler } from '../../core/operations/work-scheduler.js';
 import { StoreOf } from '../../core/store.port.js';
+import { Log } from '../../core/log.js';
+import type { StartConditions } from './start-conditions.port.js';
 
 /** For so long in total, a shutdown keeps routers and databases running for the restricted projects that stop before them. */
 const TENANT_STOPS_MS = 60_000;
@@ -70,11 +72,20 @@ class Sequence {
  */
 @Injectable()
 export class BootOrder {
+  private stacks: StartConditions | undefined;
+  /** The starts that wait for a dependency, by instance. */
+  private readonly postponed = new Map<number, Promise<void>>();
+
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(WorkScheduler) private readonly scheduler: WorkScheduler,
+    @Log private readonly log: Log,
   ) {}
+
+  register(stacks: StartConditions): void {
+    this.stacks = stacks;
+  }
 
   instances(): InstanceRecord[] {
     return this.store.readNow((view) => listInstancesOfMember(view, this.thisMember.id));
@@ -86,7 +97,7 @@ export class BootOrder {
       // A container that uses the network of a different one needs that one to run.
       const isSharing = ({ expandedConfig }: InstanceRecord): boolean => networkOwnerOf(expandedConfig) !== undefined;
       for (const group of [batch.filter((one) => !isSharing(one)), batch.filter(isSharing)])
-        await Promise.all(group.map((one) => this.scheduler.run('autostart', { owner: one.project }, () => start(one))));
+        await Promise.all(group.map((one) => this.startOrPostpone(one, stopping, start)));
       const ms = delayMs(batch.at(-1));
       if (ms <= 0) return;
       onDelay();
@@ -95,6 +106,27 @@ export class BootOrder {
     return this.inOrder(instances, 0, (own) =>
       startBatches(own).map((batch) => ({ priority: priority(batch[0]), run: (onDelay) => run(batch, onDelay) })),
     );
+  }
+
+  /** A service that waits for a health check holds up only those that depend on it. */
+  private async startOrPostpone(instance: InstanceRecord, stopping: AbortSignal, start: Work): Promise<void> {
+    const { id, name, project } = instance;
+    const conditions = this.stacks?.conditionsOf(id) ?? [];
+    const pending = await Promise.all(conditions.map(async (one) => this.postponed.has(one.id) || one.isPending()));
+    if (!pending.includes(true)) return this.scheduler.run('autostart', { owner: project }, () => start(instance));
+    const waits = conditions.map(async (one) => {
+      await this.postponed.get(one.id);
+      await one.untilMet(stopping);
+    });
+    const startIfHere = async (): Promise<void> => {
+      const current = this.store.readNow((view) => findInstanceById(view, id));
+      if (current?.nodeId === this.thisMember.id && !this.thisMember.isEvacuated) await start(current);
+    };
+    const started = Promise.all(waits)
+      .then(() => (stopping.aborted ? undefined : this.scheduler.run('autostart', { owner: project }, startIfHere)))
+      .catch((error: unknown) => this.log.error({ err: error, instance: name, project }, 'could not start instances automatically'))
+      .finally(() => this.postponed.delete(id));
+    this.postponed.set(id, started);
   }
 
   /** @param stop Must not throw. */

@@ -79,7 +79,9 @@ export class InstanceAutostart {
       .instances()
       .filter((instance) => !this.runtime.isRunning(instance.id) && wantsAutostart(instance) && isDue(instance));
     await this.order.start(waiting, stopping, async (instance) => {
-      if (!stopping.aborted) await this.startWithHost(instance, stopping);
+      // A user may have started it, or changed its keys, while it waited.
+      if (!stopping.aborted && !this.runtime.isRunning(instance.id) && wantsAutostart(instance))
+        await this.startWithHost(instance, stopping);
     });
   }
 
