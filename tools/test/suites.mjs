@@ -148,7 +148,14 @@ export const SUITES = [
   { name: 'simulation', tier: 'test', tests: ['test/simulation/'], needs: BUILT },
 
   forRelease('acme', 'acme.', daemon('cluster/acme/'), drivers('acme/')),
-  forRelease('applications', 'application-containers. compose. docker-inside. health-checks.', INSTANCES, CLIENTS, daemon('stacks/apply/')),
+  forRelease(
+    'applications',
+    'application-containers. compose. docker-inside. docker-probe. health-checks.',
+    INSTANCES,
+    CLIENTS,
+    daemon('stacks/apply/'),
+    ['test/docker/'],
+  ),
   slow(
     'release/availability',
     release('availability.'),
