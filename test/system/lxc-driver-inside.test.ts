@@ -411,7 +411,7 @@ when('inside containers on LXC', () => {
       symlinkSync('/run', join(volume, 'var/run'));
       symlinkSync('new', join(volume, 'mnt/link'));
       const handle = await start(spec);
-      const look = "grep -o ' /run/disk \\| /mnt/new ' /proc/self/mountinfo";
+      const look = "grep -o ' /run/disk \\| /mnt/new ' /proc/self/mountinfo | sort -r";
       expect((await run(spec, handle, look)).stdout).toBe('/run/disk \n /mnt/new');
       await bed.driver.update(spec, { ...spec, mounts: [] }, handle);
       expect((await run(spec, handle, look)).stdout).toBe('');
