@@ -162,6 +162,21 @@ test('as process 1 and without a terminal, a short command leaves its status and
   expect(output('brief').text).toMatch(/^[^]{4000,12288}\n50000\n1\n$/);
 });
 
+test('a command outlasts a stalled writer of its log, and a killed reader', async () => {
+  launch('piped', IDLE, { 'oci.init': 'false', 'oci.tty': 'false' });
+  const reader = Number.parseInt(readFileSync(join(daemon.dir, 'run/piped/output.pid'), 'utf8'));
+  const writer = Number.parseInt(execFileSync('pgrep', ['-P', String(reader)], { encoding: 'utf8' }));
+  process.kill(writer, 'SIGSTOP');
+  try {
+    inside('piped', 'busybox seq 200000 >/proc/1/fd/1');
+  } finally {
+    process.kill(writer, 'SIGCONT');
+  }
+  process.kill(reader, 'SIGKILL');
+  inside('piped', 'echo still here >/proc/1/fd/1');
+  await until(() => output('piped', 'tail=1').text.includes('still here'), 20_000, 'the last line');
+});
+
 test.each([
   ['has no handler', 'echo up; exec sleep 1000', '500'],
   ['ignores it', `trap "" TERM; echo up; ${IDLE}`, '1'],

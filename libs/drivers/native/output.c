@@ -4,6 +4,9 @@
  * Writes the console log of an application container that has no terminal, until its first process, LXC_PID, has ended. As with LXC,
  * a LOG of BYTES becomes LOG.1. It goes on in the background, where it does not depend on the daemon. RECORD gets its process.
  *
+ * A reader passes the output to a writer, its child, so that a stalled disk does not block the command. If one of the two is killed,
+ * the other does both jobs: a pipe without a reader would end the command with SIGPIPE.
+ *
  * The console gets a copy, for clients that are attached. LXC could not log that: it stops reading when the container ends.
  */
 #define _GNU_SOURCE
@@ -11,19 +14,25 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "sidecar.h"
 
 enum { RECORD = 2, PIPE, LOG, BYTES, ARGUMENTS };
+enum { CHUNK_BYTES = 64 * 1024, QUEUE_BYTES = 1024 * 1024, STALL_MS = 2000 };
 
 struct log {
 	const char *path;
 	off_t limit;
 	int fd;
+	/* The pipe to the writer, or -1. */
+	int queue;
+	bool is_stalled;
 };
 
 static bool open_log(struct log *log)
@@ -60,15 +69,58 @@ static void append(struct log *log, const char *text, off_t size)
 	}
 }
 
+/* Drops the text if the queue has been full for STALL_MS. */
+static void enqueue(struct log *log, const char *text, ssize_t size)
+{
+	while (size > 0 && log->queue >= 0) {
+		log->is_stalled = poll(&(struct pollfd){ .fd = log->queue, .events = POLLOUT }, 1, log->is_stalled ? 0 : STALL_MS) == 0;
+		if (log->is_stalled)
+			return;
+		ssize_t written = write(log->queue, text, (size_t)size);
+
+		if (written >= 0) {
+			text += written;
+			size -= written;
+		} else if (errno != EAGAIN) {
+			close(log->queue);
+			log->queue = -1;
+		}
+	}
+	append(log, text, size);
+}
+
+/* Returns in the writer too, when the reader has ended or has nothing more. */
+static void fork_writer(struct log *log)
+{
+	static char text[CHUNK_BYTES];
+	int ends[2];
+	pid_t writer = pipe2(ends, O_CLOEXEC) < 0 ? -1 : fork();
+
+	if (writer < 0)
+		return;
+	close(ends[writer == 0 ? 1 : 0]);
+	if (writer == 0) {
+		for (ssize_t size; (size = read(ends[0], text, sizeof(text))) > 0;)
+			append(log, text, size);
+		return;
+	}
+	/* The writer will rotate this file. */
+	close(log->fd);
+	log->fd = -1;
+	log->queue = ends[1];
+	fcntl(log->queue, F_SETFL, O_NONBLOCK);
+	fcntl(log->queue, F_SETPIPE_SZ, QUEUE_BYTES);
+}
+
 /* Returns the number of bytes. A console that is full misses them. */
 static ssize_t copy(int source, struct log *log, int console)
 {
-	static char text[64 * 1024];
+	static char text[CHUNK_BYTES];
 	ssize_t size = read(source, text, sizeof(text));
 
 	if (size <= 0)
 		return 0;
-	append(log, text, size);
+	enqueue(log, text, size);
 	write_all(console, text, (size_t)size);
 	return size;
 }
@@ -93,7 +145,7 @@ int command_output(int argc, char **argv)
 		return 2;
 	}
 	pid_t pid = (pid_t)number_of(getenv("LXC_PID"), "LXC_PID");
-	struct log log = { .path = argv[LOG], .limit = number_of(argv[BYTES], "size"), .fd = -1 };
+	struct log log = { .path = argv[LOG], .limit = number_of(argv[BYTES], "size"), .fd = -1, .queue = -1 };
 	int parent = hook_detach(), console = open_console(pid), null = open("/dev/null", O_RDWR | O_CLOEXEC);
 	/* Also for writing, so that it does not end while the container has it closed. */
 	int source = open(argv[PIPE], O_RDWR | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
@@ -107,6 +159,10 @@ int command_output(int argc, char **argv)
 	if (write(parent, "", 1) != 1)
 		return 1;
 	close(parent);
+	signal(SIGPIPE, SIG_IGN);
+	/* At a shutdown of the host, the command still writes after all processes got this. */
+	signal(SIGTERM, SIG_IGN);
+	fork_writer(&log);
 	struct pollfd waits[] = { { .fd = init.pidfd, .events = POLLIN }, { .fd = source, .events = POLLIN } };
 
 	while (poll(waits, 2, -1) < 0 || waits[0].revents == 0)
@@ -114,5 +170,7 @@ int command_output(int argc, char **argv)
 	/* No more than the pipe holds: the container may have passed its end to a process that lives on. */
 	for (ssize_t left = fcntl(source, F_GETPIPE_SZ), size; left > 0 && (size = copy(source, &log, console)) > 0;)
 		left -= size;
+	close(log.queue);
+	wait(NULL);
 	return 0;
 }
