@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Duplex } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
 import { kernelLimits } from '@incus/api/instances/instance-limits.js';
@@ -211,7 +212,11 @@ export class LxcDriver
       await this.hostSide(spec).started(spec.nics, record.init.pid);
       for (const nic of spec.nics) await this.limitsOf(spec).set(nic, undefined);
       await this.proxies.follow(spec.key, record.init, spec.proxies);
-      if (application !== undefined) await releaseApplication(own);
+      if (application !== undefined) {
+        const released = releaseApplication(own);
+        container.startReported = Promise.allSettled([released]).then(() => nextTurn());
+        await released;
+      }
       return { pid: container.record.init.pid };
     } catch (error) {
       await this.abandon(spec);

@@ -30,6 +30,8 @@ export interface RunningContainer {
   readonly interception: InterceptionSupervisor | undefined;
   /** Undefined for a system container. */
   readonly dhcp: DhcpClient | undefined;
+  /** Resolves after the start has returned. A short command can end before that, and its end must be reported second. */
+  startReported?: Promise<void>;
   /** Undefined until the first check. */
   hasOutputLog?: boolean;
   /** Set for a failed start, whose stop is not reported: the daemon never saw the container run. */

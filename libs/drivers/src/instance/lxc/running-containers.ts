@@ -91,6 +91,7 @@ export class RunningContainers {
     for (const helper of container.helpers) helper.kill('SIGKILL');
     container.dhcp?.close();
     await this.cleanUpAfterMonitor(container);
+    await container.startReported;
     if (this.byKey.get(container.key) === container) this.byKey.delete(container.key);
     const isFenced = wasFenced(this.paths.runDir, container.key);
     if (!container.silent) this.onStopped({ key: container.key, id: container.id }, isFenced ? 'fenced' : (container.target ?? 'stop'));
