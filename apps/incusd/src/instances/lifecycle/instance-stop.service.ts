@@ -9,6 +9,7 @@ import { SpecBuilder } from '../spec/spec-builder.js';
 import { hostShutdownMs, STOP_TIMEOUT_MS } from './power-actions.js';
 import { PowerQueue } from './power-queue.js';
 import { StopRecords } from './stop-records.js';
+import { isApplication } from '@incus/api/instances/oci-config.js';
 import { isFalse } from '@incus/api/values/go-text.js';
 
 /** A shutdown request fails if the guest has just ended. The driver gets this long to report that end. */
@@ -106,7 +107,7 @@ export class InstanceStopService {
     this.problems.refuseIfHalted(instance, 'shut down');
     const limitMs = timeoutMs === 0 ? STOP_TIMEOUT_MS : timeoutMs;
     // Many commands ignore their stop signal as process 1. Unless the caller has chosen a limit, they are killed, as in Docker.
-    const killsLate = limitMs === STOP_TIMEOUT_MS && isFalse(instance.expandedConfig['oci.init']);
+    const killsLate = timeoutMs === 0 && isApplication(instance.expandedConfig) && isFalse(instance.expandedConfig['oci.init']);
     const ended = this.runtime.untilStopped(id, killsLate ? hostShutdownMs(instance) : limitMs);
     const requested = this.requestShutdown(instance).catch(async (error: unknown) => {
       if (!(await this.runtime.untilStopped(id, END_REPORT_MS))) throw error;

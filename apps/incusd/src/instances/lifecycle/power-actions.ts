@@ -31,8 +31,8 @@ export function actionOf({ action }: InstanceStatePut): InstanceAction {
 export const waitsForGuest = ({ action, force, stateful }: InstanceStatePut): boolean =>
   !force && (action === 'restart' || (action === 'stop' && !stateful));
 
-/** A negative timeout selects the default. */
-export const timeoutMsOf = ({ force, timeout }: InstanceStatePut): number => (force ? 0 : timeout < 0 ? STOP_TIMEOUT_MS : timeout * 1000);
+/** A negative timeout becomes 0, which selects the default. */
+export const timeoutMsOf = ({ force, timeout }: InstanceStatePut): number => (force ? 0 : Math.max(0, timeout) * 1000);
 
 /** The time for a clean shutdown when the host goes down or the instance is moved; 0: none. */
 export const hostShutdownMs = (instance: Pick<InstanceRecord, 'expandedConfig'>): number =>
