@@ -189,6 +189,10 @@ test('a container shares the network of a different one, which can restart', asy
   expect(lookup('shop-web', 'db')).toEqual([DB]);
   ours('restart', 'shop-web', '--force');
   await serves('client', 'http://web:81/cgi-bin/peer');
+  ours('pause', 'side');
+  ours('restart', 'shop-web', '--force');
+  ours('resume', 'side');
+  await serves('client', 'http://web:81/cgi-bin/peer');
   expect(launch('lonely', { 'oci.network': 'instance:pihole' }).stderr).toContain('it is not a running container on this server');
 });
 

@@ -25,6 +25,7 @@ test('at a boot, only the services that need a healthy dependency wait for it', 
       service('db', 0, {}, { 'healthcheck.command': 'true', 'healthcheck.interval': '100ms' }),
       service('app', 1, { db: 'healthy' }),
       service('proxy', 2, { app: 'started' }),
+      service('unwanted', 1, { db: 'healthy' }, { 'boot.autostart': 'true' }),
       service('viewer', 3, { db: 'started' }),
     ];
     expect(await slice.outcome(await slice.ask('POST', '/1.0/x-apply', { set: 'compose.shop', objects }))).toBe('');
@@ -34,8 +35,10 @@ test('at a boot, only the services that need a healthy dependency wait for it', 
     await slice.get(InstanceAutostart).startAll(new AbortController().signal);
     await until(() => checks.mock.calls.length >= 3, 10_000, 'some checks');
     expect(await running()).toEqual(['db', 'viewer']);
+    expect(await slice.outcome(await slice.ask('PUT', '/1.0/instances/unwanted/state', { action: 'stop' }))).toBe('');
     checks.mockRestore();
-    await until(async () => (await running()).length === 4, 10_000, 'the other services');
+    await until(async () => (await running()).includes('proxy'), 10_000, 'the other services');
+    expect(await running()).toEqual(['app', 'db', 'proxy', 'viewer']);
   } finally {
     await slice.dispose();
   }

@@ -108,8 +108,11 @@ export class InstanceRuntime {
   isHostStopping = false;
   /** Changed only while holding the instance's lock. */
   readonly trials = new Map<number, Trial>();
+  /** Stopped instances that the daemon will start once a different one is ready. A start or a stop ends that. */
+  readonly awaitingOthers = new Set<number>();
   readonly exports = new RunningExports();
   private readonly listeners = new Set<(id: number) => void>();
+  private readonly thawListeners: ((id: number) => void)[] = [];
 
   constructor(
     @InstanceDriversOf private readonly drivers: InstanceDrivers,
@@ -133,6 +136,10 @@ export class InstanceRuntime {
   onChange(listener: (id: number) => void): () => void {
     this.listeners.add(listener);
     return () => void this.listeners.delete(listener);
+  }
+
+  onThaw(listener: (id: number) => void): void {
+    this.thawListeners.push(listener);
   }
 
   tellChange(id: number): void {
@@ -310,6 +317,7 @@ export class InstanceRuntime {
 
   /** @param applied Undefined for an instance that an earlier daemon started. */
   started(id: number, handle: InstanceHandle, startedAtMs: number, applied: InstanceSpec | undefined): void {
+    this.awaitingOthers.delete(id);
     this.running.set(id, {
       handle,
       startedAtMs,
@@ -338,7 +346,9 @@ export class InstanceRuntime {
 
   setFrozen(id: number, frozen: boolean): void {
     const running = this.running.get(id);
-    if (running !== undefined) running.frozen = frozen;
+    if (running === undefined || running.frozen === frozen) return;
+    running.frozen = frozen;
+    if (!frozen) for (const listener of this.thawListeners) listener(id);
   }
 
   setFailing(id: number, failing: boolean): void {
@@ -417,6 +427,7 @@ export class InstanceRuntime {
     const ids = this.runningIds();
     this.running.clear();
     this.departed.clear();
+    this.awaitingOthers.clear();
     for (const id of ids) this.tellChange(id);
   }
 

@@ -52,7 +52,8 @@ export class InstancePowerService {
           await this.starts.start(caller, instance, signal, { isStateful: put.stateful });
           return this.policies.resetCount(instance.id);
         case 'stop':
-          if (isWaiting || this.policies.awaitsRestore(instance)) return this.policies.stopWaiting(instance, options.record);
+          if (this.runtime.awaitingOthers.delete(instance.id) || isWaiting || this.policies.awaitsRestore(instance))
+            return this.policies.stopWaiting(instance, options.record);
           if (!this.runtime.isRunning(instance.id)) throw alreadyStopped();
           await (put.stateful ? this.stops.stopStateful(caller, instance, signal) : this.stops.stop(caller, instance, how));
           return this.policies.forget(instance.id);

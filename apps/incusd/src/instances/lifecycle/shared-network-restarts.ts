@@ -36,6 +36,7 @@ export class SharedNetworkRestarts {
     @Inject(OperationsService) private readonly operations: OperationsService,
   ) {
     runtime.onChange((id) => this.onChange(id));
+    runtime.onThaw((id) => this.onThaw(id));
   }
 
   start(): void {
@@ -57,19 +58,26 @@ export class SharedNetworkRestarts {
     if (this.isActive) this.follow(id);
   }
 
+  private onThaw(id: number): void {
+    if (!this.isActive || this.runs.get(id)?.sharesNetwork !== true) return;
+    for (const ownerId of this.runs.keys()) this.restartIfLeft(id, ownerId);
+  }
+
   private follow(ownerId: number): void {
     const sharing = [...this.runs].filter(([, run]) => run.sharesNetwork).map(([id]) => id);
-    for (const id of new Set([...sharing, ...this.interrupted])) {
-      const instance = this.find(id);
-      if (instance === undefined || !this.needsRestart(instance, ownerId)) continue;
-      this.operations.begin(undefined, {
-        description: 'Restarting instance',
-        project: instance.project,
-        resources: resourcesOf(instance),
-        outlastsDrain: true,
-        run: () => this.restart(instance, ownerId),
-      });
-    }
+    for (const id of new Set([...sharing, ...this.interrupted])) this.restartIfLeft(id, ownerId);
+  }
+
+  private restartIfLeft(id: number, ownerId: number): void {
+    const instance = this.find(id);
+    if (instance === undefined || !this.needsRestart(instance, ownerId)) return;
+    this.operations.begin(undefined, {
+      description: 'Restarting instance',
+      project: instance.project,
+      resources: resourcesOf(instance),
+      outlastsDrain: true,
+      run: () => this.restart(instance, ownerId),
+    });
   }
 
   private needsRestart(instance: InstanceRecord, ownerId: number): boolean {
@@ -90,6 +98,7 @@ export class SharedNetworkRestarts {
       if (!this.needsRestart(instance, ownerId) || this.runtime.isFrozen(instance.id)) return;
       this.interrupted.add(instance.id);
       if (this.runtime.isRunning(instance.id)) await this.stops.interruptWithin(instance, hostShutdownMs(instance));
+      this.runtime.awaitingOthers.add(instance.id);
       await this.restarts.restartAutomatically(instance);
     });
   }

@@ -10,7 +10,8 @@ import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js'
 import { WorkScheduler } from '../../core/operations/work-scheduler.js';
 import { StoreOf } from '../../core/store.port.js';
 import { Log } from '../../core/log.js';
-import type { StartConditions } from './start-conditions.port.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
+import type { StartCondition, StartConditions } from './start-conditions.port.js';
 
 /** For so long in total, a shutdown keeps routers and databases running for the restricted projects that stop before them. */
 const TENANT_STOPS_MS = 60_000;
@@ -80,6 +81,7 @@ export class BootOrder {
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(WorkScheduler) private readonly scheduler: WorkScheduler,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Log private readonly log: Log,
   ) {}
 
@@ -111,22 +113,43 @@ export class BootOrder {
   /** A service that waits for a health check holds up only those that depend on it. */
   private async startOrPostpone(instance: InstanceRecord, stopping: AbortSignal, start: Work): Promise<void> {
     const { id, name, project } = instance;
-    const conditions = this.stacks?.conditionsOf(id) ?? [];
-    const pending = await Promise.all(conditions.map(async (one) => this.postponed.has(one.id) || one.isPending()));
-    if (!pending.includes(true)) return this.scheduler.run('autostart', { owner: project }, () => start(instance));
+    const startAnyway = (error: unknown): [] => {
+      this.log.warn({ err: error, instance: name, project }, 'could not check the dependencies of an instance');
+      return [];
+    };
+    const conditions = await this.conditionsToAwait(id).catch(startAnyway);
+    const owner = this.postponedOwnerOf(instance);
+    if (conditions.length === 0 && owner === undefined) return this.scheduler.run('autostart', { owner: project }, () => start(instance));
+    if (this.runtime.isRunning(id)) return;
+    this.runtime.awaitingOthers.add(id);
     const waits = conditions.map(async (one) => {
       await this.postponed.get(one.id);
-      await one.untilMet(stopping);
+      await one.untilMet(stopping).catch(startAnyway);
     });
     const startIfHere = async (): Promise<void> => {
+      if (!this.runtime.awaitingOthers.delete(id)) return;
       const current = this.store.readNow((view) => findInstanceById(view, id));
       if (current?.nodeId === this.thisMember.id && !this.thisMember.isEvacuated) await start(current);
     };
-    const started = Promise.all(waits)
+    const started = Promise.all([...waits, owner ?? Promise.resolve()])
       .then(() => (stopping.aborted ? undefined : this.scheduler.run('autostart', { owner: project }, startIfHere)))
       .catch((error: unknown) => this.log.error({ err: error, instance: name, project }, 'could not start instances automatically'))
       .finally(() => this.postponed.delete(id));
     this.postponed.set(id, started);
+  }
+
+  /** @returns None if all are met. */
+  private async conditionsToAwait(id: number): Promise<StartCondition[]> {
+    const conditions = this.stacks?.conditionsOf(id) ?? [];
+    const pending = await Promise.all(conditions.map(async (one) => this.postponed.has(one.id) || one.isPending()));
+    return pending.includes(true) ? conditions : [];
+  }
+
+  /** The start of the container whose network it uses, which may belong to a different stack. */
+  private postponedOwnerOf({ project, expandedConfig }: InstanceRecord): Promise<void> | undefined {
+    const name = networkOwnerOf(expandedConfig);
+    const owner = name === undefined ? undefined : this.instances().find((one) => one.project === project && one.name === name);
+    return owner && this.postponed.get(owner.id);
   }
 
   /** @param stop Must not throw. */
