@@ -37,6 +37,8 @@ export interface StepOptions {
   readonly check?: () => void;
   /** Says more about an instance that has failed. */
   readonly explain?: (stateUrl: string) => Promise<string>;
+  /** See `ApplyPost.wait_timeout`. */
+  readonly waitSeconds?: number;
 }
 
 /** Sends the requests of a plan. The server does that as its caller; a client does it for a server without `POST /1.0/x-apply`. */
@@ -51,6 +53,10 @@ export class ApplySteps {
     private readonly options: StepOptions = {},
   ) {
     this.client = client.useProject('');
+  }
+
+  withWaitTimeout(waitSeconds: number): ApplySteps {
+    return new ApplySteps(this.client, { ...this.options, waitSeconds });
   }
 
   /** @param batches The changes of each are made side by side. @throws Error that says how far it came */
@@ -195,22 +201,31 @@ export class ApplySteps {
 
   /** A health check ends its start by itself, after its start period and its retries, unless the instance pauses or starts again. */
   private async untilHealthy(watch: InstanceWatch, url: string, seconds: number, mayEnd: boolean): Promise<void> {
-    const [first, untilMs] = [await this.stateOf(url), performance.now() + seconds * 1000];
+    const { waitSeconds = 0 } = this.options;
+    const first = await this.stateOf(url);
+    const beganMs = performance.now();
     for (let state = first; ; state = await this.stateOf(url)) {
       const { status, pid, x_health: health } = state;
       if (mayEnd && (status === 'Stopped' || status === 'Stopping' || pid <= 0)) return this.untilCompleted(watch, url);
       if (status !== 'Running' && status !== 'Ready') return this.fail(url, `is not running: its status is ${status}`);
       if (pid !== first.pid) return this.fail(url, 'has ended, and was started again');
-      if (health?.status === 'unhealthy') return this.fail(url, `is unhealthy. "incus info ${instanceName(url)}" says why`);
-      if (health === undefined ? performance.now() >= untilMs : health.status === 'healthy') return;
-      await this.pause(watch, health === undefined ? Math.max(1, untilMs - performance.now()) : Infinity);
+      // A check such as `true` passes before a command that fails at once has ended.
+      const isWell = health === undefined || health.status === 'healthy';
+      const leftMs = beganMs + (isWell ? seconds : waitSeconds || Infinity) * 1000 - performance.now();
+      const advice = `"incus info ${instanceName(url)}" says why`;
+      if (health?.status === 'unhealthy' && waitSeconds === 0) return this.fail(url, `is unhealthy. ${advice}`);
+      if (leftMs <= 0) return isWell ? undefined : this.fail(url, `is not healthy after ${waitSeconds} s. ${advice}`);
+      await this.pause(watch, Math.max(1, leftMs));
     }
   }
 
   private async untilCompleted(watch: InstanceWatch, url: string): Promise<void> {
+    const { waitSeconds = 0 } = this.options;
+    const untilMs = performance.now() + (waitSeconds || Infinity) * 1000;
     for (let ranMs = performance.now(); ; await this.pause(watch, EXIT_STATUS_MS)) {
       const { status, config } = await this.instanceOf(url);
       const exit = config[EXIT_STATUS_KEY];
+      if (status !== 'Stopped' && performance.now() > untilMs) return this.fail(url, `has not ended after ${waitSeconds} s`);
       if (status !== 'Stopped') ranMs = performance.now();
       else if (exit === '0') return;
       else if (exit !== undefined) return this.fail(url, `has ended with status ${exit}`);

@@ -103,6 +103,8 @@ export const OWN: readonly string[] = [
   'x_cluster_shutdown',
   // `source` and `revision` of `/1.0/x-apply`, the revisions of stacks, and the keys `apply.*`.
   'x_stack_sources',
+  // `recreate`, `no_rollback` and `wait_timeout` of `/1.0/x-apply`, and `x_wait_timeout` of a rebuild.
+  'x_apply_updates',
   // `source.backup` of disks, and `data` of `/1.0/x-stack-layouts`.
   'x_stack_data',
   // `restart` of a restore in place.

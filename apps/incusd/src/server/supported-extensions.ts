@@ -14,6 +14,7 @@ export function supportedExtensions(gate?: Pick<VersionGate, 'has'>): readonly s
     ...unless('wholeChanges', OF_WHOLE_CHANGES),
     ...unless('manageFirewalls', ['x_manage_firewalls']),
     ...unless('stackSources', ['x_stack_sources']),
+    ...unless('applyUpdates', ['x_apply_updates']),
     ...unless('stackBackups', ['x_stack_backups']),
     ...unless('stackData', ['x_stack_data']),
     ...unless('workflows', ['x_backup_restore_restart']),

@@ -12,6 +12,7 @@ import {
   text,
   textMap,
   texts,
+  uint32,
 } from '../values/go-json.schema.js';
 import type { InstancePostTarget } from './instance-migration.js';
 import { instanceStatePutFields } from './instance-state.schema.js';
@@ -100,6 +101,7 @@ const instanceRebuildPostFields = {
   x_update: flag,
   x_keep: texts,
   x_discard: texts,
+  x_wait_timeout: uint32,
 } satisfies Shape<InstanceRebuildPost>;
 
 export const InstancesPostSchema = struct<InstancesPost>(instancesPostFields);

@@ -50,6 +50,8 @@ export interface InstanceRebuildPost {
   x_keep?: string[];
   /** The `VOLUME` paths of the OCI image whose data an update may delete. It is refused if a different one is on the root disk. */
   x_discard?: string[];
+  /** Seconds that the new version of an update has to become healthy. 0: until its health check fails. Extension `x_apply_updates`. */
+  x_wait_timeout?: number;
 }
 
 /** `GET /1.0/instances/{name}`. */

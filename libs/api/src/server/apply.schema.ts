@@ -65,6 +65,9 @@ const postFields = {
   prune: flag,
   merge: flag,
   merge_is_default: flag,
+  recreate: texts,
+  no_rollback: flag,
+  wait_timeout: uint32,
   objects: list(onlyFields(Object.keys(objectFields), struct<ApplyObject>(objectFields))),
 };
 

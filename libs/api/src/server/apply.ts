@@ -5,6 +5,8 @@ import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 import type { StackSource } from './stack-source.js';
 
 export const APPLY_EXTENSION = 'x_apply';
+/** `recreate`, `no_rollback` and `wait_timeout`, which a server without it ignores. */
+export const APPLY_UPDATES_EXTENSION = 'x_apply_updates';
 export const APPLY_OBJECTS_MAX = 5000;
 
 /** Keys that applying sets on what it creates. `shared` lists the other sets that describe the object too. */
@@ -105,6 +107,12 @@ export interface ApplyPost {
   readonly merge?: boolean;
   /** The user has not chosen `merge`, so the server's `apply.exact` overrides it. */
   readonly merge_is_default?: boolean;
+  /** The instances that get a fresh root disk from their present image, also if they are unchanged. Extension `x_apply_updates`. */
+  readonly recreate?: readonly string[];
+  /** A failed update stays as it is. A stack still gets its rollback point. */
+  readonly no_rollback?: boolean;
+  /** Seconds that each instance has to become healthy or to complete. Failed health checks do not end that wait. 0: no limit, and they do. */
+  readonly wait_timeout?: number;
   readonly objects: readonly ApplyObject[];
 }
 
@@ -138,7 +146,7 @@ export type ApplyStep =
   | { readonly type: 'start'; readonly url: string }
   /** Shuts it down, and kills it after `seconds`. */
   | { readonly type: 'stop'; readonly url: string; readonly seconds: number }
-  /** Waits until it is healthy, or has run for `seconds` if it has no health check. With `may_end`, its command may end with status 0. */
+  /** Waits until it has run for `seconds`, and is healthy if it has a health check. With `may_end`, its command may end with status 0. */
   | { readonly type: 'wait'; readonly url: string; readonly seconds: number; readonly may_end?: true }
   /** Waits until its command has ended, which must be with status 0. */
   | { readonly type: 'complete'; readonly url: string };
@@ -159,6 +167,8 @@ export interface ApplyChange extends ApplyName {
   /** Whether the steps restart it. */
   readonly restarts: boolean;
   readonly deletes_data: boolean;
+  /** The instance gets a fresh root disk from the image that it already has. */
+  readonly fresh_root?: boolean;
   readonly steps: readonly ApplyStep[];
   /** What to do when a step after the first one fails. */
   readonly undo: readonly ApplyStep[];

@@ -9,6 +9,8 @@ export const STACKS_EXTENSION = 'x_stacks';
 export const STACK_SET_PREFIX = 'compose.';
 /** The key of an instance that names its service. */
 export const SERVICE_KEY = 'user.compose.service';
+/** Whether a change gives the service a fresh root disk. The server sets it on new services. */
+export const RECREATE_KEY = 'user.compose.recreate';
 
 export interface StackService {
   readonly name: string;

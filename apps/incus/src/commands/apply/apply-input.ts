@@ -11,11 +11,12 @@ import { print, printErrorLine, printWarning } from '../../output/stdio.js';
 import type { Cli } from '../../cli/cli.js';
 import { confirm, printMade, runOnSet } from './run.js';
 import { fillVolumes } from './compose/volume-fills.js';
+import { type UpdateChoices, updateFields } from './update-flags.js';
 
 /** The exit code of a dry run that found something to change. */
 const DRIFT = 2;
 
-export interface ApplyChoices {
+export interface ApplyChoices extends UpdateChoices {
   readonly 'dry-run': boolean;
   readonly prune: boolean;
   readonly yes: boolean;
@@ -35,7 +36,13 @@ export async function applyInput(cli: Cli, client: IncusClient, { set, described
   const { prune, restart } = flags;
   const objects = described.map(({ object }) => compact(restart && object.kind === 'instance' ? { ...object, restart } : object));
   const isOnServer = await client.hasExtension(STACKS_EXTENSION);
-  const post = { set: set || 'unnamed', prune, objects, ...(isOnServer ? { merge: !flags.exact, merge_is_default: !flags.merge } : {}) };
+  const post = {
+    set: set || 'unnamed',
+    prune,
+    objects,
+    ...(await updateFields(client, objects, flags)),
+    ...(isOnServer ? { merge: !flags.exact, merge_is_default: !flags.merge } : {}),
+  };
   const makePlan = async (): Promise<ApplyPlan> => {
     const made = (await client.post<ApplyPlan>('/1.0/x-plans/apply', { ...post, prepares: true })).envelope.metadata;
     if (made.errors.length > 0) throw new Error(errorsText(made.errors, described));

@@ -5,6 +5,7 @@ import { printRaw } from '../../output/stdio.js';
 import { Export } from './export.js';
 import { readInput } from './input.js';
 import { applyInput } from './apply-input.js';
+import { UPDATE_FLAGS } from './update-flags.js';
 
 export const apply = command({
   name: 'apply',
@@ -33,6 +34,7 @@ incus apply --export --project shop > shop.yaml
     merge: boolFlag('Keep those keys and devices (the default, unless the server has apply.exact)'),
     'no-store': boolFlag('Keep no files of the stack on the server, and delete those that it has'),
     restart: boolFlag('Restart the instances whose changes need it'),
+    ...UPDATE_FLAGS,
     set: textFlag('Name of the set (default: the name of the file or directory)'),
     profile: listFlag('Profile of the Compose file whose services run too'),
     'env-file': listFlag('File with the variables of the Compose file (default: .env)'),
@@ -41,7 +43,11 @@ incus apply --export --project shop > shop.yaml
   },
   async run({ cli, args, flags, usage }) {
     const { file: paths = [], prune, restart } = flags;
-    if (flags.export && (paths.length > 0 || prune || restart || flags.exact || flags.merge || flags['dry-run'] || flags.set !== ''))
+    const updates = flags['force-recreate'] || flags['no-rollback'] || flags['wait-timeout'] > 0;
+    if (
+      flags.export &&
+      (paths.length > 0 || updates || prune || restart || flags.exact || flags.merge || flags['dry-run'] || flags.set !== '')
+    )
       throw new Error('--export cannot be combined with the flags for applying');
     if (flags.exact && flags.merge) throw new Error('--exact cannot be combined with --merge');
     if (!flags.export && paths.length === 0) return usage();

@@ -317,6 +317,8 @@ export const NEWER_FEATURES = {
   serviceProcesses: 25,
   // The table `stack_revisions`.
   stackSources: 25,
+  // Release 0.3.0 ignores `recreate`, `no_rollback` and `wait_timeout`.
+  applyUpdates: 25,
   // Release 0.3.0 refuses `source.backup`, and starts a service on a volume that is half filled.
   stackData: 25,
 } as const satisfies Readonly<Record<string, number>>;

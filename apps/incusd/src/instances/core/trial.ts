@@ -20,6 +20,8 @@ export class Trial {
   constructor(
     private changes: ConfigMap,
     private readonly devices: DevicesMap,
+    /** For the guest to become healthy. 0: until its health check fails. */
+    readonly waitSeconds: number,
   ) {}
 
   applyTo(stored: InstanceRecord): InstanceRecord {

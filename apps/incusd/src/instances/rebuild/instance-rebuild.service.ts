@@ -28,6 +28,8 @@ interface Rebuild {
   readonly kept: readonly string[];
   /** `x_discard`. */
   readonly discarded: readonly string[];
+  /** `x_wait_timeout`. */
+  readonly waitSeconds: number;
   readonly operation: Operation;
   readonly signal: AbortSignal;
 }
@@ -46,7 +48,7 @@ export class InstanceRebuildService {
 
   /** @throws Fault before an operation is created */
   async begin(caller: Caller, instance: InstanceRecord, post: InstanceRebuildPost): Promise<Operation> {
-    const { source, x_update: isUpdate = false, x_keep: kept = [], x_discard: discarded = [] } = post;
+    const { source, x_update: isUpdate = false, x_keep: kept = [], x_discard: discarded = [], x_wait_timeout: waitSeconds = 0 } = post;
     const local = await this.localImage(caller, post);
     this.requireRebuildable(instance, { isUpdate, discarded });
     return this.operations.begin(caller, {
@@ -58,7 +60,7 @@ export class InstanceRebuildService {
           ? await this.images.obtain(caller, source, instance.type, operation, signal, { isNewest: isUpdate })
           : local;
         await this.runtime.exclusive(instance.id, 'restore', () =>
-          this.rebuild(instance.id, { caller, image, isUpdate, kept, discarded, operation, signal }),
+          this.rebuild(instance.id, { caller, image, isUpdate, kept, discarded, waitSeconds, operation, signal }),
         );
       },
     });
@@ -107,14 +109,14 @@ export class InstanceRebuildService {
     if (image !== undefined) await this.images.used(instance.project, image.fingerprint);
   }
 
-  private async replace(instance: InstanceRecord, { caller, image, kept, operation, signal }: Rebuild): Promise<void> {
+  private async replace(instance: InstanceRecord, { caller, image, kept, waitSeconds, operation, signal }: Rebuild): Promise<void> {
     const files = image === undefined ? undefined : await this.images.ensureLocal(image, operation);
     const plan = await this.planner.plan(instance, image, await ociImageKeys(image, files), kept);
     if (files !== undefined && instance.type === 'virtual-machine')
       await requireImageDisks(files, instance.name, plan.after.expandedDevices);
     if (!this.runtime.isRunning(instance.id)) return this.writer.write(caller, plan, files, signal);
     operation.allowCancel(true);
-    await this.running.write(caller, plan, files, signal).finally(() => operation.allowCancel(false));
+    await this.running.write(caller, plan, files, signal, waitSeconds).finally(() => operation.allowCancel(false));
   }
 }
 

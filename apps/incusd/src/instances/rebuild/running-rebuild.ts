@@ -30,11 +30,11 @@ export class RunningRebuild {
   ) {}
 
   /** Must be called while holding the instance's lock. The image is unpacked while the old version still runs. */
-  write(caller: Caller, plan: RebuildPlan, files: ImageFiles | undefined, signal: AbortSignal): Promise<void> {
+  write(caller: Caller, plan: RebuildPlan, files: ImageFiles | undefined, signal: AbortSignal, waitSeconds: number): Promise<void> {
     refuseProtectedStart(plan.instance);
     return this.writer.withNewContent(plan, files, signal, async (replace) => {
       signal.throwIfAborted();
-      const trial = new Trial(configChanges(plan.instance.config, plan.after.config), plan.after.devices);
+      const trial = new Trial(configChanges(plan.instance.config, plan.after.config), plan.after.devices, waitSeconds);
       try {
         await this.exchange(caller, plan, trial, replace, signal);
       } catch (error) {

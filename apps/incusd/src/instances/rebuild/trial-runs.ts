@@ -74,7 +74,7 @@ export class TrialRuns {
       await this.restarts.restart(caller, instance, KILL).catch((error: unknown) => {
         throw faultFrom('the new version did not start', error);
       });
-      if (await this.works(id, signal)) return;
+      if (await this.works(id, trial, signal)) return;
       if (trial.endedBy !== 'reboot') throw failure('the new version exited');
     }
     throw failure('the new version keeps rebooting');
@@ -91,13 +91,15 @@ export class TrialRuns {
   }
 
   /** @returns False if the guest has ended. */
-  private async works(id: number, signal: AbortSignal): Promise<boolean> {
+  private async works(id: number, { waitSeconds }: Trial, signal: AbortSignal): Promise<boolean> {
     for (const beganMs = performance.now(); this.runtime.isRunning(id); await clock.sleep(LOOK_MS)) {
       if (signal.aborted) throw failure('it was cancelled');
       if (this.runtime.isFailing(id)) throw failure('the new version hangs, or is paused by an error');
       const { status = 'healthy', last_check: last } = this.health.of(id) ?? {};
       const output = last?.output.trim() ?? '';
-      if (status === 'unhealthy') throw failure(`the new version is unhealthy: ${last?.message}${output && ` (${output})`}`);
+      const isLate = performance.now() - beganMs >= waitSeconds * 1000;
+      if (status === 'starting' && isLate && waitSeconds > 0) throw failure(`the new version is not healthy after ${waitSeconds} s`);
+      if (status === 'unhealthy' && isLate) throw failure(`the new version is unhealthy: ${last?.message}${output && ` (${output})`}`);
       if (status === 'healthy' && performance.now() - beganMs >= this.shortestRunMs) return true;
     }
     return false;

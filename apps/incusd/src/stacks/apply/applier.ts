@@ -42,7 +42,8 @@ export class Applier {
     const isOpen = this.store.readNow((view) => mayRequest(view, caller, 'GET', bareObject('project', caller.project)));
     const project = isOpen ? caller.project : this.firstOpenProject(caller, objects);
     const isConfidential = isUnlimited(caller) && objects.some((one) => one.project !== project);
-    return this.runs.begin(caller, { description: 'Applying files', project, isConfidential }, async (run) => {
+    return this.runs.begin(caller, { description: 'Applying files', project, isConfidential }, async (begun) => {
+      const run = { ...begun, steps: begun.steps.withWaitTimeout(post.wait_timeout ?? 0) };
       if (isOpen && hasProject && this.mayChange(caller, post.set, objects))
         return this.applying.run(run, post.set, async (held) => {
           this.requireRevision(held, post);

@@ -35,6 +35,8 @@ import { refuseSecondService, requireSameLayout } from '../../projects/sets/stac
 import { PlannedTraffic } from './planned-traffic.js';
 import { refuseEmptyTwin, type StackVolume, volumesOfStack } from '../../projects/sets/moved-volumes.js';
 import { createProtected, noteAdditions } from './core/manual-settings.js';
+import { updateScope } from './updates/update-scope.js';
+import { withFormerRoots } from './updates/former-roots.js';
 
 /** Other requests are answered after this much planning. */
 const SLICE_MS = 10;
@@ -76,7 +78,11 @@ export class ApplyPlanner {
       refuseSecondService(view, markPrefix(caller.project, post.set), given);
     });
     const order = orderOf(isStack(post.set) ? await this.imageVolumes.add(caller, post.set, given, facts.pulled) : given);
-    return { plan: await this.bestPlan(caller, post, order, facts), objects: order.objects };
+    const { objects } = order;
+    const plan = await this.bestPlan(caller, post, order, facts);
+    if (!plan.changes.some((change) => change.fresh_root)) return { plan, objects };
+    const scope = isStack(post.set) ? this.store.readNow((view) => updateScope(view, caller, post.set, plan, objects)) : undefined;
+    return { plan: withFormerRoots(plan, scope), objects };
   }
 
   private bestPlan(caller: Caller, post: ApplyPost, order: Order, facts: RunFacts): Promise<ApplyPlan> {
@@ -100,7 +106,14 @@ export class ApplyPlanner {
     facts: RunFacts,
     deleting: 'first' | 'last',
   ): Promise<ApplyPlan> {
-    const scene = new Scene(this.store, caller, attachers, { ...facts, isStack: isStack(post.set), objects });
+    const scene = new Scene(this.store, caller, attachers, {
+      ...facts,
+      isStack: isStack(post.set),
+      objects,
+      recreate: post.recreate ?? [],
+      rollsBack: post.no_rollback !== true,
+      waitSeconds: post.wait_timeout ?? 0,
+    });
     const prefix = markPrefix(caller.project, post.set);
     try {
       const ownsAdditions = post.merge_is_default === true && globalConfigNow(this.store).bool('apply.exact');

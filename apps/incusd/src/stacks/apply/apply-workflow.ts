@@ -106,7 +106,9 @@ export class ApplyWorkflow {
     const hasCheckpoint = scope !== undefined && scope.obstacle === undefined;
     const planned = hasCheckpoint ? await this.planner.plan(run, post, { ...facts, pulled: first.pulled, hasCheckpoint }) : first;
     const before = held.record.written;
-    const update = hasCheckpoint ? { ...planned, scope, before, stopped: post.stopped ?? [] } : undefined;
+    const update = hasCheckpoint
+      ? { ...planned, scope, before, stopped: post.stopped ?? [], keepsFailure: post.no_rollback === true }
+      : undefined;
     request.job = { ...order, ...planned, before, volumes, update, updatesServices: scope !== undefined, working: [] };
   }
 
@@ -127,6 +129,7 @@ export class ApplyWorkflow {
       run.progress(`Applying: ${++count} of ${plan.changes.length}`);
     };
     await run.steps.follow(plan, onMade, isStack(post.set) ? batchesOf(plan.changes, objects, this.thisMember.isClustered) : undefined);
+    if (post.wait_timeout) await this.updates.awaitServices(run, { plan, objects }, []);
   }
 
   private async commit(run: Run, held: HeldSet, job: Job): Promise<void> {

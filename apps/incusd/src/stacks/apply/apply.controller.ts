@@ -37,6 +37,8 @@ export class ApplyController {
   @Post('x-apply')
   async apply(@CallerOf caller: Caller, @Json(ApplyRunPostSchema) post: ApplyRunPost): Promise<Reply> {
     if (post.source) this.peers.gate.require('stackSources', 'store the files of a stack');
+    if (post.recreate?.length || post.no_rollback || post.wait_timeout)
+      this.peers.gate.require('applyUpdates', 'use recreate, no_rollback or wait_timeout');
     return accepted(await this.applier.begin(caller, post));
   }
 }

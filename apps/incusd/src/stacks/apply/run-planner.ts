@@ -1,8 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { faultFrom, invalid } from '@incus/base/fault.js';
-import { type ApplyPlan, type ApplyRunPost, applyTitle } from '@incus/api/server/apply.js';
+import { type ApplyChange, type ApplyObject, type ApplyPlan, type ApplyRunPost, applyTitle } from '@incus/api/server/apply.js';
 import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import type { InstanceSource } from '@incus/api/instances/instance.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { ImageSource, isRemote, type SourceImage } from '../../instances/images/image-source.port.js';
 import { StoreOf } from '../../core/store.port.js';
 import { ApplyPlanner } from './apply-planner.js';
@@ -11,6 +13,7 @@ import { mayRequest } from '../../projects/sets/request-rights.js';
 import type { RunFacts } from './core/scene.js';
 import { isStack } from '../../projects/sets/set-objects.js';
 import type { Run } from '../../projects/sets/stack-operations.js';
+import { presentImage } from './kinds/fresh-roots.js';
 
 export type Planned = Awaited<ReturnType<ApplyPlanner['plan']>> & Pick<RunFacts, 'pulled'>;
 
@@ -42,15 +45,16 @@ export class RunPlanner {
     const pulled = new Map<string, SourceImage>();
     const bySource = new Map<string, SourceImage>();
     for (const object of objects) {
-      const { source, project, pull, image } = object;
+      const { project, pull, image } = object;
       const change = changes.get(objectUrl(object));
       const type = object.type || 'container';
       const mayRenew = (): boolean => this.store.readNow((view) => mayRequest(view, caller, 'POST', object, objectUrl(object, 'rebuild')));
       const isNeeded = change?.differences.some(({ field }) => field === 'image') === true || (pull === 'always' && mayRenew());
+      const source = isNeeded ? object.source : this.imageOfFreshRoot(object, change);
       // An image that needs a secret can be downloaded only once.
-      if (!isNeeded || source === null || !isRemote(source) || source.secret) continue;
+      if (source === null || !isRemote(source) || source.secret) continue;
       if (this.store.readNow((view) => findProject(view, project)) === undefined) continue;
-      const isNewest = pull === 'always' || (pull === '' && change?.action === 'update');
+      const isNewest = isNeeded && (pull === 'always' || (pull === '' && change?.action === 'update'));
       const there = { ...caller, project };
       if (!isNewest && (await this.images.cached(there, source, type)) !== undefined) continue;
       const key = JSON.stringify([project, type, source, isNewest]);
@@ -63,6 +67,13 @@ export class RunPlanner {
       pulled.set(objectUrl(object), found);
     }
     return pulled;
+  }
+
+  private imageOfFreshRoot(object: ApplyObject, change: ApplyChange | undefined): InstanceSource | null {
+    return this.store.readNow((view) => {
+      const stored = change?.fresh_root ? findInstance(view, object.project, object.name) : undefined;
+      return (stored && presentImage(view, stored, object)) ?? null;
+    });
   }
 }
 

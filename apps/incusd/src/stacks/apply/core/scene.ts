@@ -21,6 +21,15 @@ export interface RunFacts {
   readonly keepsVolumes?: boolean;
 }
 
+/** With what the request says. */
+interface PlanFacts extends RunFacts {
+  readonly isStack: boolean;
+  readonly objects: readonly ApplyObject[];
+  readonly recreate: readonly string[];
+  readonly rollsBack: boolean;
+  readonly waitSeconds: number;
+}
+
 /** What the objects of one plan share: the database as the changes so far would leave it. */
 export class Scene {
   readonly notes: ApplyMessage[] = [];
@@ -39,7 +48,7 @@ export class Scene {
     private readonly store: Store,
     private readonly caller: Caller,
     readonly attachers: ReadonlyMap<string, ApplyObject>,
-    readonly facts: RunFacts & { readonly isStack: boolean; readonly objects: readonly ApplyObject[] },
+    readonly facts: PlanFacts,
   ) {}
 
   read<T>(work: (view: View) => T): T {
@@ -72,8 +81,8 @@ export class Scene {
     this.read((view) => demandRequest(view, this.callerOf(object), method, url));
   }
 
-  may(method: string, object: ApplyName): boolean {
-    return this.read((view) => mayRequest(view, this.caller, method, object));
+  may(method: string, object: ApplyName, url?: string): boolean {
+    return this.read((view) => mayRequest(view, this.caller, method, object, url));
   }
 
   note(object: ApplyName, message: string): void {

@@ -5,6 +5,7 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import { expand, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Content, configChanges, isBookkeeping, wantedConfig, withoutEmpty } from '../../../projects/sets/differences.js';
 import { IMAGE_CONFIG_KEY, isApplication, parseImageConfig } from '@incus/api/instances/oci-config.js';
+import { RECREATE_KEY } from '@incus/api/server/stack.js';
 import { devicesOfType } from '../../../instances/core/device-selectors.js';
 
 export interface InstanceContent extends Content {
@@ -22,7 +23,7 @@ export function wantedContent(stored: InstanceRecord, wanted: ApplyObject): Inst
   const { config } = stored;
   const ofImage = parseImageConfig(config[IMAGE_CONFIG_KEY] ?? '') ?? {};
   const isFilled = (key: string): boolean =>
-    key.startsWith('image.') || config[key] === ofImage[key] || config[key] === config[`image.defaults.${key}`];
+    key === RECREATE_KEY || key.startsWith('image.') || config[key] === ofImage[key] || config[key] === config[`image.defaults.${key}`];
   // An override that the file no longer has gives way to a profile's value, or else to the image's.
   const ofProfiles = expand({ config: {}, devices: {} }, stored.profileContents).config;
   const back = Object.fromEntries(Object.entries(ofImage).filter(([key]) => key in config && !(key in ofProfiles)));

@@ -1,6 +1,7 @@
 import { recordedSource } from '@incus/api/images/image-updates.js';
 import { APPLY_KEYS, type ApplyDifference, type ApplyObject } from '@incus/api/server/apply.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { SOURCE_DIGEST } from '@incus/api/images/oci-reference.js';
 import { objectUrl } from '../../../projects/sets/object-names.js';
 import type { Scene } from '../core/scene.js';
 
@@ -13,6 +14,9 @@ export function imageChange(scene: Scene, { config }: InstanceRecord, wanted: Ap
   // The service was rebuilt by hand, from a different image.
   const actual = recordedSource(config);
   if (actual !== undefined && source?.server && actual.alias !== source.alias) return { field: 'image', from: actual.alias, to: image };
+  // An image that was pulled by its digest has a different fingerprint than under its tag.
+  const digest = scene.facts.pulled?.get(objectUrl(wanted))?.properties[SOURCE_DIGEST];
+  if (digest !== undefined && digest === config[`image.${SOURCE_DIGEST}`]) return undefined;
   const [has, newest] = [config['volatile.base_image'] ?? '', scene.facts.pulled?.get(objectUrl(wanted))?.fingerprint];
   const isOutdated = wanted.pull === 'always' && newest !== undefined && newest !== has;
   return isOutdated ? { field: 'image', from: `${image} (${has.slice(0, 12)})`, to: `${image} (${newest.slice(0, 12)})` } : undefined;

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
-import { isInstanceTypeName } from '@incus/api/instances/instance.js';
+import { type InstanceSource, isInstanceTypeName } from '@incus/api/instances/instance.js';
 import { APPLY_KEYS, type ApplyName, type ApplyObject, type ApplyStep } from '@incus/api/server/apply.js';
 import { architectureName, architectureOf } from '@incus/api/values/architecture.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
@@ -37,6 +37,7 @@ import { NewInstances } from './new-instances.js';
 import { isApplication } from '@incus/api/instances/oci-config.js';
 import { EXIT_STATUS_KEY, isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
 import { HostPaths } from '../../../instances/devices/host-paths.js';
+import { freshRootSource, type Versions } from './fresh-roots.js';
 
 const stateText = (isRunning: boolean): string => (isRunning ? 'running' : 'stopped');
 
@@ -89,10 +90,11 @@ export class InstanceKind implements Kind {
     // Also what the plan changes in its profiles.
     const later = restartKeys(scene.readReal((view) => findInstanceById(view, stored.id)) ?? stored, edited);
     const image = imageChange(scene, stored, wanted);
-    const isRebuilt = image !== undefined;
+    const fresh = image === undefined ? await freshRootSource(scene, this.images, { stored, edited, wanted }) : undefined;
+    const isRebuilt = image !== undefined || fresh !== undefined;
     const deletesData = isRebuilt && (!isApplication(stored.config) || unkeptPaths(stored).length > 0);
     const isForeign = stored.config[APPLY_KEYS.image] === undefined;
-    if (isRebuilt) await this.requireRebuildable(scene, stored, wanted, deletesData);
+    if (isRebuilt) await this.requireRebuildable(scene, stored, wanted, { deletesData, isFresh: fresh !== undefined });
     else if (isForeign && wanted.source !== null && wanted.source.fingerprint !== stored.config['volatile.base_image'])
       scene.note(wanted, 'Its image is not compared, because it was not created by applying');
     const runs = await this.states.isRunning(scene, stored);
@@ -111,7 +113,8 @@ export class InstanceKind implements Kind {
     if (willRun && !runs) refuseAddressesOfPruned(scene, wanted);
     // Without a checkpoint, the rebuild of a running instance tries the new image by itself.
     const isTried = scene.facts.hasCheckpoint !== true && wanted.state !== 'once';
-    const isStopped = runs && (!willRun || (restarts && !(isRebuilt && isTried)));
+    const isUndone = isTried && scene.facts.rollsBack;
+    const isStopped = runs && (!willRun || (restarts && !(isRebuilt && isUndone)));
     if (stored.ephemeral && (isStopped || (runs && isRebuilt)))
       throw invalid('It is ephemeral, so the stop that this needs would delete it');
     const url = objectUrl(wanted);
@@ -125,14 +128,15 @@ export class InstanceKind implements Kind {
       needs_restart: staysUp ? later : [],
       restarts,
       deletes_data: deletesData,
+      ...(fresh && { fresh_root: true }),
       steps: [
         ...only(isStopped || (pauses && wanted.state !== ''), stopStep(wanted, stored)),
         ...only(isEdited, editStep(url, before, after)),
-        ...(isRebuilt ? rebuildSteps(wanted, ownKeys, [...unkeptPaths(stored), ...unkeptPaths(edited)]) : []),
+        ...(isRebuilt ? rebuildSteps(scene, { stored, edited, wanted }, ownKeys, fresh) : []),
         ...(willRun && (isStopped || !runs) ? startSteps(wanted) : []),
-        ...only(isTried && (isRebuilt ? willRun && !runs : restarts), trialStep(wanted)),
+        ...only(isTried && (isRebuilt ? willRun && (isStopped || !runs) : restarts), trialStep(wanted)),
       ],
-      undo: only(isTried && restarts && isEdited, stopStep(wanted, stored), editStep(url, after, before), startStep(wanted)),
+      undo: only(isUndone && restarts && isEdited, stopStep(wanted, stored), editStep(url, after, before), startStep(wanted)),
     };
   }
 
@@ -143,13 +147,23 @@ export class InstanceKind implements Kind {
       requireSame('location', stored.location, location, 'Move it with "incus move", or correct the file');
   }
 
-  private async requireRebuildable(scene: Scene, stored: InstanceRecord, wanted: ApplyObject, deletesData: boolean): Promise<void> {
+  private async requireRebuildable(
+    scene: Scene,
+    stored: InstanceRecord,
+    wanted: ApplyObject,
+    { deletesData, isFresh }: Record<'deletesData' | 'isFresh', boolean>,
+  ): Promise<void> {
     scene.demand(wanted, 'POST', objectUrl(wanted, 'rebuild'));
-    if (isTrue(stored.expandedConfig['security.protection.delete']) && deletesData)
-      throw invalid('A different image would replace its root disk, but it has security.protection.delete');
-    await this.images.require(scene, wanted, stored.type, true);
+    if (isTrue(stored.expandedConfig['security.protection.delete']) && (deletesData || isFresh))
+      throw invalid(
+        `${isFresh ? 'Recreating it' : 'A different image'} would replace its root disk, but it has security.protection.delete`,
+      );
+    if (!isFresh) await this.images.require(scene, wanted, stored.type, true);
     for (const path of unkeptPaths(stored))
-      scene.note(wanted, `Its image keeps data in ${path}, which is on no volume. The new image replaces it`);
+      scene.note(
+        wanted,
+        `Its image keeps data in ${path}, which is on no volume. The ${isFresh ? 'fresh root disk' : 'new image'} replaces it`,
+      );
   }
 
   private async rehearse(scene: Scene, stored: InstanceRecord, wanted: ApplyObject, content: InstanceContent): Promise<InstanceRecord> {
@@ -206,13 +220,22 @@ function refuseAddressesOfPruned(scene: Scene, { project, name }: ApplyName): vo
 
 /**
  * The name of the image is recorded last, so that an interrupted rebuild is repeated.
- * @param discarded The paths that the plan names, and those whose data stays in a volume that it detaches.
+ * @param fresh The image that the instance already has.
  */
-function rebuildSteps(wanted: ApplyObject, kept: readonly string[], discarded: readonly string[]): ApplyStep[] {
-  const body = { source: wanted.source, x_update: true, x_keep: kept, x_discard: [...new Set(discarded)] };
+function rebuildSteps(scene: Scene, { stored, edited, wanted }: Versions, kept: readonly string[], fresh?: InstanceSource): ApplyStep[] {
+  const body = {
+    source: fresh ?? wanted.source,
+    x_update: true,
+    x_keep: kept,
+    // The paths that the plan names, and those whose data stays in a volume that it detaches.
+    x_discard: [...new Set([...unkeptPaths(stored), ...unkeptPaths(edited)])],
+    x_wait_timeout: scene.facts.waitSeconds,
+  };
+  // Updates must go on following the tag, also if the image came by its digest.
+  const origin = Object.fromEntries(Object.entries(stored.config).filter(([key]) => key.startsWith('image.x_')));
   return [
     { type: 'send', method: 'POST', url: objectUrl(wanted, 'rebuild'), body },
-    { type: 'edit', url: objectUrl(wanted), config: { [APPLY_KEYS.image]: wanted.image }, fields: {} },
+    { type: 'edit', url: objectUrl(wanted), config: fresh ? origin : { [APPLY_KEYS.image]: wanted.image }, fields: {} },
   ];
 }
 

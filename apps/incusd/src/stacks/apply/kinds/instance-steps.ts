@@ -6,7 +6,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import { objectUrl } from '../../../projects/sets/object-names.js';
 
 const STOP_SECONDS = 30;
-/** Without a health check, a program that has run this long after a change counts as working. */
+/** A program must run this long after a change to count as working. */
 const TRIAL_SECONDS = 3;
 
 const stateUrl = (instance: ApplyName): string => objectUrl(instance, 'state');
@@ -17,9 +17,9 @@ export const startStep = (instance: ApplyName): ApplyStep => ({ type: 'start', u
 export const mayBeJob = ({ config }: ApplyObject): boolean =>
   SERVICE_KEY in config && (!isTrue(config['boot.autorestart']) || restartPolicyOf(config)?.onlyOnFailure === true);
 
-export const trialStep = (instance: ApplyObject, seconds = TRIAL_SECONDS): ApplyStep => ({
+export const trialStep = (instance: ApplyObject, { seconds = TRIAL_SECONDS, mustStay = false } = {}): ApplyStep => ({
   ...({ type: 'wait', url: stateUrl(instance), seconds } as const),
-  ...(mayBeJob(instance) ? { may_end: true } : {}),
+  ...(mayBeJob(instance) && !mustStay ? { may_end: true } : {}),
 });
 
 export function stopStep(instance: ApplyName, { expandedConfig }: Pick<InstanceRecord, 'expandedConfig'>): ApplyStep {

@@ -9,6 +9,7 @@ import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.rep
 import { insertStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { blocks } from '@incus/api/projects/project-restrictions.js';
+import { RECREATE_KEY, SERVICE_KEY } from '@incus/api/server/stack.js';
 import { demandReferences } from '../../../core/access/referenced-objects.js';
 import { clock } from '../../../core/clock.js';
 import { ConfigChecks } from '../../../instances/admission/config-checks.js';
@@ -94,7 +95,9 @@ export class NewInstances {
       const { name: pool } = getStoragePool(tx, nodeId, rootDisk(expanded.devices)[1]['pool'] ?? '');
       await insertStorageVolume(tx, { ...common, pool, project, contentType: INSTANCE_TYPES[type].volumeContent, config: {} });
     });
-    const config = image === '' ? wanted.config : { ...wanted.config, [APPLY_KEYS.image]: image };
+    const recreates = scene.facts.isStack && SERVICE_KEY in wanted.config && !(RECREATE_KEY in expanded.config);
+    const config =
+      image === '' ? wanted.config : { ...wanted.config, ...(recreates && { [RECREATE_KEY]: 'true' }), [APPLY_KEYS.image]: image };
     const body = { name, type, description, ephemeral, config, devices, profiles, architecture: wanted.architecture };
     const target = this.thisMember.isClustered ? wanted.location || targetForCompanions(scene, wanted, member) : '';
     const { steps } = posted(wanted, { ...body, source: wanted.source ?? { type: 'none' } }, withTarget(collectionUrl(wanted), target));

@@ -20,6 +20,7 @@ import { CheckpointTasks } from './checkpoint-tasks.js';
 export interface UpdateState extends RescueState {
   /** Tells its checkpoint from that of an earlier update, which was interrupted. */
   readonly snapshot?: string;
+  readonly keepsFailure?: boolean;
 }
 
 export interface Update {
@@ -28,6 +29,8 @@ export interface Update {
   readonly objects: readonly ApplyObject[];
   /** See `ApplyRunPost.stopped`. */
   readonly stopped: readonly string[];
+  /** See `ApplyPost.no_rollback`. */
+  readonly keepsFailure: boolean;
   /** What the set had written. */
   readonly before: Checkpoint['written'];
 }
@@ -51,6 +54,10 @@ export class StackUpdates {
       run.progress(`Updating ${applyTitle(change)}`);
       await run.steps.carryOut(change);
     }
+    await this.awaitServices(run, { plan, objects }, working);
+  }
+
+  async awaitServices(run: Run, { plan, objects }: Pick<Update, 'plan' | 'objects'>, working: readonly string[]): Promise<void> {
     run.progress('Waiting for the services');
     await forAll(objects, (object) => this.verify(run, plan, object, working));
   }
@@ -65,6 +72,10 @@ export class StackUpdates {
   async undo(run: Run, held: HeldSet<UpdateState>, { isRecovery }: { readonly isRecovery: boolean }): Promise<string | undefined> {
     const { open } = held.record.checkpoints;
     if (open?.phase !== 'taken' || open.snapshot !== held.workflow.state.snapshot) return undefined;
+    if (held.workflow.state.keepsFailure) {
+      await this.close(run, held, { isOutdated: false });
+      return 'The stack was not rolled back, and some services may be stopped. Apply again to go on, or run "incus stack rollback"';
+    }
     if (isRecovery && open.restoring === undefined && !isRecent(open.createdAt)) return undefined;
     return this.rollback.run(run, held, open, { savesRoots: isRecovery });
   }
@@ -109,7 +120,11 @@ export class StackUpdates {
   }
 
   /** @returns The names of the services that work. */
-  async takeCheckpoint(run: Run, held: HeldSet<UpdateState>, { scope, plan, objects, before, stopped }: Update): Promise<string[]> {
+  async takeCheckpoint(
+    run: Run,
+    held: HeldSet<UpdateState>,
+    { scope, plan, objects, before, stopped, keepsFailure }: Update,
+  ): Promise<string[]> {
     await held.holdMembers();
     await this.close(run, held, { isOutdated: false });
     const services = await observe(run, servicesIn(this.store, held));
@@ -130,7 +145,7 @@ export class StackUpdates {
       written: before,
       revision: this.store.readNow((view) => latestRevisionOf(view, held.record.id)),
     };
-    await held.workflow.save({ snapshot: checkpoint.snapshot });
+    await held.workflow.save({ snapshot: checkpoint.snapshot, keepsFailure });
     run.progress('Taking snapshots');
     try {
       await this.instant.take(run, held, checkpoint, { plan, objects, services, hostPaths: scope.hostPaths });
@@ -145,8 +160,10 @@ export class StackUpdates {
   private async verify(run: Run, { changes }: ApplyPlan, object: ApplyObject, working: readonly string[]): Promise<void> {
     if (object.kind !== 'instance') return;
     const hasStarted = changes.some((one) => objectUrl(one) === objectUrl(object) && one.steps.some(({ type }) => type === 'start'));
-    if (hasStarted) await run.steps.take(object.state === 'once' ? completionStep(object) : trialStep(object));
-    else if (working.includes(object.name) && object.state === 'running') await run.steps.take(trialStep(object, 0));
+    // A service that ran, and has a health check, is no job.
+    const mustStay = working.includes(object.name) && 'healthcheck.command' in object.config;
+    if (hasStarted) await run.steps.take(object.state === 'once' ? completionStep(object) : trialStep(object, { mustStay }));
+    else if (working.includes(object.name) && object.state === 'running') await run.steps.take(trialStep(object, { seconds: 0 }));
   }
 }
 

@@ -31,8 +31,8 @@ export interface UpdateScope {
 const keptOf = (object: SetObject): Kept => ({ ...nameOf(object), id: object.id });
 
 /** A service that only starts, or gets a new limit while it runs, is the same version as before. */
-const startsNewVersion = ({ restarts, steps, differences }: ApplyChange): boolean =>
-  restarts || (steps.some(({ type }) => type === 'start') && differences.some(({ field }) => field !== 'state'));
+const startsNewVersion = ({ restarts, fresh_root, steps, differences }: ApplyChange): boolean =>
+  restarts || fresh_root === true || (steps.some(({ type }) => type === 'start') && differences.some(({ field }) => field !== 'state'));
 
 /** @returns Undefined if the plan updates or replaces no service of the stack. */
 export function updateScope(

@@ -1,0 +1,27 @@
+import { type ApplyObject, type ApplyRunPost, APPLY_UPDATES_EXTENSION } from '@incus/api/server/apply.js';
+import type { IncusClient } from '@incus/client/incus-client.js';
+import { boolFlag, type FlagValues, intFlag } from '../../cli/flags.js';
+
+export const UPDATE_FLAGS = {
+  'force-recreate': boolFlag('Give the instances fresh root disks, also if they are unchanged'),
+  'no-rollback': boolFlag('Leave a failed update as it is'),
+  'wait-timeout': intFlag('Seconds that each service has to become healthy (default: until its health check fails)', { kind: 'uint32' }),
+};
+
+export interface UpdateChoices extends Partial<FlagValues<typeof UPDATE_FLAGS>> {
+  /** The instances that `force-recreate` means. Default: all that have an image. */
+  readonly recreated?: readonly string[] | undefined;
+}
+
+/** @throws Error if the server would ignore them */
+export async function updateFields(
+  client: IncusClient,
+  objects: readonly Partial<ApplyObject>[],
+  choices: UpdateChoices,
+): Promise<Pick<ApplyRunPost, 'recreate' | 'no_rollback' | 'wait_timeout'>> {
+  const { 'force-recreate': isForced, 'no-rollback': no_rollback = false, 'wait-timeout': wait_timeout = 0 } = choices;
+  if (!isForced && !no_rollback && wait_timeout === 0) return {};
+  await client.requireExtension(APPLY_UPDATES_EXTENSION);
+  const names = choices.recreated ?? objects.flatMap(({ name, image }) => (name && image ? [name] : []));
+  return { recreate: isForced ? names : [], no_rollback, wait_timeout };
+}
