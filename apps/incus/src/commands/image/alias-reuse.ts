@@ -14,13 +14,15 @@ async function taken(client: IncusClient, names: readonly string[]): Promise<Ima
 /**
  * Makes room for a new image of these names: an image all of whose aliases are among them would be left without any,
  * and is deleted. One that has others keeps those.
+ *
+ * @param kept The fingerprint of the new image, if it is there already.
  */
-export async function deleteReplacedImages(client: IncusClient, names: readonly string[]): Promise<void> {
+export async function deleteReplacedImages(client: IncusClient, names: readonly string[], kept = ''): Promise<void> {
   if (names.length === 0) return;
   const aliases = await taken(client, names).catch((error: unknown) => {
     throw new Error(`Error retrieving aliases: ${messageOf(error)}`, { cause: error });
   });
-  const seen = new Set<string>();
+  const seen = new Set([kept]);
   for (const { target } of aliases) {
     const image = await client.get<Image>(imageUrl(target)).then(
       ({ value }) => value,

@@ -28,6 +28,8 @@ export const importImage = command({
 
 Only root on Linux can import a directory. The tarball "-" is standard input.
 
+An archive of "docker save" or an OCI archive becomes application images, with their tags as aliases.
+
 A disk (qcow2, raw, vmdk, vdi, vhd, vhdx; plain or compressed) or an OVA needs no metadata and becomes a VM image.
 The property architecture=NAME is for a disk of a different architecture than the server's.`,
   arity: [1, -1],
@@ -60,7 +62,7 @@ The property architecture=NAME is for a disk of a different architecture than th
     const notes = done.metadata?.['notes'];
     if (!cli.quiet && Array.isArray(notes)) for (const note of notes) printErrorLine(`Note: ${String(note)}`);
     const aliases = flags.alias ?? [];
-    if (flags.reuse) await deleteReplacedImages(client, aliases);
+    if (flags.reuse) await deleteReplacedImages(client, aliases, fingerprint);
     await moveAliases(client, aliases, fingerprint);
   },
 });

@@ -6,6 +6,7 @@ import { isUnsetTimestamp } from '@incus/api/values/time.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type ReceivedImage, receiveImage, type UploadOptions } from '@incus/drivers/image/packing/image-upload.js';
+import { isOciArchive } from '@incus/drivers/image/oci/archive-files.js';
 import { type Caller, isTrusted } from '../../core/access/caller.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { OperationsService } from '../../core/operations/operations.service.js';
@@ -16,6 +17,7 @@ import { ImageTokens, type PushedImage } from './image-tokens.js';
 import { describeImage, describeImageOrDisk } from './received-image.js';
 import type { UploadHeaders } from './upload-headers.js';
 import type { DiskClaim } from '../../storage/core/disk-claims.js';
+import { ArchiveImport } from './archive-import.js';
 
 /** What came in, or why it is no image: clients learn that from the operation. */
 type Received = { readonly image: ReceivedImage } | { readonly refusal: Fault };
@@ -36,6 +38,7 @@ export class ImageUploadService {
     @Inject(ImageIntake) private readonly intake: ImageIntake,
     @Inject(ImageTokens) private readonly tokens: ImageTokens,
     @Inject(OperationsService) private readonly operations: OperationsService,
+    @Inject(ArchiveImport) private readonly archives: ArchiveImport,
   ) {}
 
   /**
@@ -91,6 +94,8 @@ export class ImageUploadService {
     if (headers.fingerprint !== '' && headers.fingerprint !== image.fingerprint) {
       throw invalid(`fingerprints don't match, got ${image.fingerprint} expected ${headers.fingerprint}`);
     }
+    if (pushed === undefined && image.kind === 'unified' && (await this.files.use(() => isOciArchive(image.metadataPath))))
+      return this.archives.run(caller, { received: image, headers, claim, operation, signal });
     const filename = image.kind === 'unified' ? headers.filename : image.filename;
     const options = { filename, room: claim, architecture: headers.properties['architecture'] ?? '' };
     // The secret of a push is for one fingerprint, which a conversion would change.

@@ -22,12 +22,14 @@ import { ImageRefreshService } from './remote/image-refresh.service.js';
 import { ImagePushService } from './remote/image-push.service.js';
 import { ImageLocations } from './remote/image-locations.js';
 import { ImageDownloads } from './remote/image-downloads.service.js';
+import { ArchiveImport } from './archive-import.js';
 
 /** The images themselves. New ones are made in `instances/publish/`, because that publishes instances, which are made from images. */
 @Module({
   imports: [OperationsModule, StorageModule],
   controllers: [ImageCatalogController, ImagePartsController, ImageRefreshController],
   providers: [
+    ArchiveImport,
     ImageAliasesService,
     ImageCatalogService,
     ImageFetcher,
@@ -48,6 +50,7 @@ import { ImageDownloads } from './remote/image-downloads.service.js';
     { provide: ImageSource.token, useExisting: ImageSourceService },
   ],
   exports: [
+    ArchiveImport,
     ImageAliasesService,
     ImageDownloads,
     ImageFetcher,

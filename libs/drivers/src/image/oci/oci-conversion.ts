@@ -20,19 +20,24 @@ import { LAYOUT_TAG, type Skopeo } from './skopeo.js';
 import type { DiskRoom } from '../archive/disk-room.js';
 import { mkdir, mkdtemp, open, readFile, rm, utimes, writeFile } from '../../host/lanes/files.js';
 
-export interface PullRequest {
-  /** With the digest of a manifest. */
-  readonly image: OciReference;
+export interface Conversion {
   /** For `metadata.yaml`. */
   readonly properties: Readonly<Record<string, string>>;
-  /** The host's architecture. */
-  readonly host: string;
+  /** Of an archive, which can be smaller than its layers. */
+  readonly receivedBytes?: number;
   readonly sidecarPath: string;
   readonly stagingFolder: string;
   /** For the layers, and for the tree that they unpack to. */
   readonly room: DiskRoom;
   readonly onProgress: (step: string, bytes: number, total: number | undefined) => void;
   readonly signal: AbortSignal;
+}
+
+export interface PullRequest extends Conversion {
+  /** With the digest of a manifest. */
+  readonly image: OciReference;
+  /** The host's architecture. */
+  readonly host: string;
 }
 
 /** The lookup of the image's user reads its /etc/passwd, which may be a pipe. */
@@ -49,12 +54,23 @@ export async function pullOciImage(skopeo: Skopeo, request: PullRequest): Promis
   const { bytes } = contentOf(await skopeo.manifest(image, signal));
   room.take(bytes);
   const facts = imageFor(request.host, [factsOf(await skopeo.configuration(image, signal))]);
+  return convertOciImage(request, facts, (layout) =>
+    skopeo.copy(image, layout, { bytes, signal, onProgress: (arrived) => onProgress('layers', arrived, bytes) }),
+  );
+}
+
+/** @param writeLayout Creates an OCI layout with the image as {@link LAYOUT_TAG}. @throws Fault */
+export async function convertOciImage(
+  request: Conversion,
+  facts: ImageFacts,
+  writeLayout: (layout: string) => Promise<void>,
+): Promise<ReceivedImage> {
   const folder = await mkdtemp(join(request.stagingFolder, 'incus_build_'));
   try {
     const work = join(folder, 'work');
     const [layout, volume] = [join(work, 'layout'), join(work, 'volume')];
     await mkdir(volume, { recursive: true });
-    await skopeo.copy(image, layout, { bytes, signal, onProgress: (arrived) => onProgress('layers', arrived, bytes) });
+    await writeLayout(layout);
     await unpack(request, work, layout, volume);
     await completeConfig(join(volume, RUNTIME_CONFIG), facts);
     const packed = await pack(request, facts, volume, folder);
@@ -67,7 +83,12 @@ export async function pullOciImage(skopeo: Skopeo, request: PullRequest): Promis
 }
 
 /** umoci can write only in `work`, where it follows no link and opens no device. */
-async function unpack({ sidecarPath, room, signal }: PullRequest, work: string, layout: string, volume: string): Promise<void> {
+async function unpack(
+  { sidecarPath, room, signal, receivedBytes = Infinity }: Conversion,
+  work: string,
+  layout: string,
+  volume: string,
+): Promise<void> {
   const blob = (digest: string): string => join(layout, 'blobs', digest.replace(':', '/'));
   const [copied] = listOf(
     objectOf(JSON.parse(await readFile(join(layout, 'index.json'), 'utf8')), 'index')['manifests'],
@@ -79,7 +100,7 @@ async function unpack({ sidecarPath, room, signal }: PullRequest, work: string, 
   const { layers, bytes } = contentOf(manifest);
   const unpackedBytes = await checkLayers(
     layers.map(({ digest }) => blob(digest)),
-    bytes,
+    Math.min(bytes, receivedBytes),
     work,
     signal,
   );
@@ -120,7 +141,7 @@ async function completeConfig(path: string, { volumes, entrypoint, healthCheck, 
   await utimes(path, created, created);
 }
 
-async function pack(request: PullRequest, facts: ImageFacts, volumePath: string, folder: string): Promise<ReceivedImage> {
+async function pack(request: Conversion, facts: ImageFacts, volumePath: string, folder: string): Promise<ReceivedImage> {
   const { architecture, created } = facts;
   const [metadataPath, rootfsPath] = [join(folder, 'metadata'), join(folder, 'rootfs')];
   const packed = await packSplitImage({
