@@ -7,6 +7,7 @@
  * STDOUT and STDERR are "-", or files of the host that a command without a terminal appends to; it then has no input.
  * With INCUS_RECORD_* in our environment, it does so through record.c.
  * STDOUT may also be "socket:PID:DESCRIPTOR:INODE", a websocket of the daemon to which we write the output as frames.
+ * INCUS_GROUPS in our environment lists the supplementary groups, with commas.
  * A limit is "nofile=SOFT:HARD", numbers or "unlimited".
  * A variable is "NAME=VALUE", or the name of a variable of our own environment that holds this text and so keeps it from "ps".
  *
@@ -23,6 +24,7 @@
 #include <fcntl.h>
 #include <grp.h>
 #include <linux/filter.h>
+#include <linux/limits.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
@@ -224,6 +226,20 @@ static void take_files(const struct order *order)
 	}
 }
 
+static void join_groups(void)
+{
+	static gid_t groups[NGROUPS_MAX];
+	char *list = getenv("INCUS_GROUPS");
+	size_t count = 0;
+
+	if (list == NULL)
+		return;
+	for (char *group = strtok(list, ","); group != NULL && count < NGROUPS_MAX; group = strtok(NULL, ","))
+		groups[count++] = (gid_t)strtoul(group, NULL, 10);
+	if (setgroups(count, groups) < 0)
+		refuse("join groups");
+}
+
 static void become_user(const struct order *order)
 {
 	const char *failed = confinement_seccomp(&order->confinement);
@@ -270,6 +286,7 @@ static void __attribute__((noreturn)) run_inside(struct order *order)
 	setsid();
 	if (setgroups(0, NULL) < 0 || setresgid(0, 0, 0) < 0 || setresuid(0, 0, 0) < 0)
 		refuse("become root of the instance");
+	join_groups();
 	if (order->terminal)
 		take_terminal(order);
 	else if (!has_files)

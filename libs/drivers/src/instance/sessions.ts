@@ -7,6 +7,8 @@ export interface ExecRequest {
   readonly environment: Readonly<Record<string, string>>;
   readonly user: number;
   readonly group: number;
+  /** Supplementary groups. Only containers have them. */
+  readonly groups?: readonly number[];
   readonly cwd: string;
   /** With a terminal: its size. Without: three separate streams. */
   readonly terminal: { readonly width: number; readonly height: number } | undefined;

@@ -6,12 +6,15 @@ export interface OutputRange {
   readonly after?: number | undefined;
   /** Only that many lines at the end. */
   readonly tail?: number | undefined;
+  readonly withTimes?: boolean;
 }
 
 export interface Output {
   readonly text: string;
   /** The position after `text`. */
   readonly end: number;
+  /** For each line, in milliseconds since 1970. 0: unknown. */
+  readonly times?: readonly number[] | undefined;
 }
 
 /** Ability to tell what the command of an application container wrote, and how it ended. */

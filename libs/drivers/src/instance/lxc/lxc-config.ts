@@ -1,3 +1,4 @@
+import { dirname } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { ContainerSpec, InitSpec } from '../spec/instance-spec.js';
@@ -243,10 +244,11 @@ function initLines({ environment }: InitSpec): Line[] {
   return sortedWithPrefix(environment, '').map(([key, value]): Line => ['lxc.environment', `${key}=${value}`]);
 }
 
-function applicationLines({ spec, networkCommand }: LxcConfigInput): Line[] {
+function applicationLines({ spec, files, networkCommand }: LxcConfigInput): Line[] {
   if (spec.init.application === undefined) return [];
   return [
     ['lxc.init.cmd', `${INIT_PATH} init`],
+    ['lxc.hook.start-host', [files.sidecarPath, 'stamps', dirname(files.consoleLogFile)].map(shellWord).join(' ')],
     ...(networkCommand === undefined ? [] : [['lxc.hook.start-host', networkCommand.map(shellWord).join(' ')] as const]),
     ['lxc.mount.entry', `shm dev/shm tmpfs rw,nosuid,nodev,mode=1777,${shmSize(spec)}create=dir 0 0`],
   ];

@@ -61,7 +61,7 @@ async function start(place: ExecPlace, request: ExecRequest, handover: SocketHan
       ...[String(variables.length), ...Object.keys(carriers)],
       ...request.command,
     ],
-    { ...SESSION, env: { ...carriers, ...recordingLimits(output) } },
+    { ...SESSION, env: { ...carriers, ...recordingLimits(output), INCUS_GROUPS: (request.groups ?? []).join(',') } },
   );
   await awaitRunning(child, terminal !== undefined);
   handover?.watch(child.control);

@@ -1,4 +1,4 @@
-import { appendFileSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { appendFileSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
@@ -37,7 +37,26 @@ test('short runs share a file, and runs without output need none', async () => {
     await log.beginRun(LIMITS);
   }
   expect([(await log.read({})).text, (await log.read({ after: 4 })).text]).toEqual(['a\nb\nc\nd\ne\n', 'c\nd\ne\n']);
-  expect(readdirSync(join(directory, 'output')).sort()).toEqual(['0', '8', 'files']);
+  expect(
+    readdirSync(join(directory, 'output'))
+      .filter((name) => !name.startsWith('times-'))
+      .sort(),
+  ).toEqual(['0', '8', 'files']);
+});
+
+test('lines keep their times when runs are joined, and those of an earlier release have none', async () => {
+  write('a\n');
+  await log.beginRun(LIMITS);
+  write('b\nc\nd\n');
+  const file = join(directory, 'console.log');
+  appendFileSync(join(directory, `output/times-${statSync(file).ino}`), Buffer.from(BigUint64Array.of(1n, 1000n, 4n, 2000n).buffer));
+  utimesSync(file, 3, 3);
+  const times = async (range = {}): Promise<unknown> => (await log.read({ ...range, withTimes: true })).times;
+  expect(await times()).toEqual([0, 1000, 2000, 3000]);
+  await log.beginRun(LIMITS);
+  expect(readdirSync(join(directory, 'output'))).toHaveLength(3);
+  expect(await times()).toEqual([0, 1000, 2000, 3000]);
+  expect(await times({ tail: 2 })).toEqual([2000, 3000]);
 });
 
 test('simultaneous readers link a new file once', async () => {

@@ -15,6 +15,7 @@ import { isPresent, open, readdir, readFile, rm, stat, truncate } from '../../ho
 import { change, runStep, tolerating } from '../../host/lanes/steps.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { createReadStream, createWriteStream } from '../../host/lanes/streams.js';
+import { joinTimes, type Segment, strayTimes, timesFileOf, timesOfLines } from './output-times.js';
 
 export const OUTPUT_DIRECTORY = 'output';
 const READ_BYTES_MAX = 1024 ** 2;
@@ -31,12 +32,6 @@ export function outputLimits(config: Readonly<ConfigMap>): OutputLimits {
   const files = Number(config['oci.log.files'] || LOG_FILES_DEFAULT);
   const bytes = parseByteSize(config['oci.log.size'] || LOG_SIZE_DEFAULT) / (files === 1 ? 2 : 1);
   return { fileBytes: Math.max(FILE_BYTES_MIN, 2 ** Math.floor(Math.log2(bytes))), files: Math.max(2, files) };
-}
-
-interface Segment {
-  readonly path: string;
-  readonly start: number;
-  readonly end: number;
 }
 
 /** By directory. No two calls on one log may interleave. */
@@ -69,12 +64,14 @@ export class OutputLog {
       await this.linkNewFiles();
       await removeAll([this.rotated, this.consoleFile]);
       const segments = await this.segments();
+      await removeAll(await strayTimes(this.directory, segments));
       const [earlier, last] = [segments.at(-2), segments.at(-1)];
       if (earlier === undefined || last === undefined || last.end - earlier.start > fileBytes) return;
+      await joinTimes(earlier, last);
       // After a crash, the file may have a part of the next one already.
       await truncate(earlier.path, earlier.end - earlier.start);
       await pipeline(createReadStream(last.path), createWriteStream(earlier.path, { flags: 'a' }));
-      await removeAll([last.path]);
+      await removeSegments([last]);
     });
   }
 
@@ -83,7 +80,7 @@ export class OutputLog {
     return locks.run(this.directory, () => this.linkNewFiles());
   }
 
-  read({ after, tail }: OutputRange): Promise<Output> {
+  read({ after, tail, withTimes }: OutputRange): Promise<Output> {
     return locks.run(this.directory, async () => {
       await this.linkNewFiles();
       const segments = await this.segments();
@@ -93,9 +90,10 @@ export class OutputLog {
       const from = after === undefined || tail !== undefined ? Math.max(earliest, end - READ_BYTES_MAX) : earliest;
       const parts = await Promise.all(segments.map((segment) => partOf(segment, from, from + READ_BYTES_MAX)));
       const bytes = withoutOpenEnd(Buffer.concat(parts));
-      const text = bytes.toString('utf8', tail === undefined ? 0 : startOfLastLines(bytes, tail));
+      const skipped = tail === undefined ? 0 : startOfLastLines(bytes, tail);
+      const times = withTimes ? await timesOfLines(segments, from + skipped, bytes.subarray(skipped)) : undefined;
       // The console is a terminal, which adds the carriage returns.
-      return { text: text.replaceAll('\r\n', '\n'), end: from + bytes.length };
+      return { text: bytes.toString('utf8', skipped).replaceAll('\r\n', '\n'), end: from + bytes.length, times };
     });
   }
 
@@ -105,8 +103,14 @@ export class OutputLog {
       await this.linkNewFiles();
       const segments = await this.segments();
       const last = segments.pop();
-      await removeAll([...segments.map(({ path }) => path), this.rotated]);
-      if (last !== undefined) await runStep(change.truncate(last.path), change.rename(last.path, join(this.directory, String(last.end))));
+      await removeSegments(segments);
+      await removeAll([this.rotated]);
+      if (last === undefined) return;
+      await runStep(
+        change.truncate(last.path),
+        tolerating('ENOENT', change.truncate(await timesFileOf(last))),
+        change.rename(last.path, join(this.directory, String(last.end))),
+      );
     });
   }
 
@@ -126,7 +130,7 @@ export class OutputLog {
       await runStep(...empty, change.link(file, join(this.directory, String(last?.end ?? 0))));
     }
     const files = Number((await ifPresent(readFile(this.countFile, 'utf8'))) ?? LOG_FILES_DEFAULT);
-    await removeAll((await this.segments()).slice(0, -files).map(({ path }) => path));
+    await removeSegments((await this.segments()).slice(0, -files));
   }
 
   private async segments(): Promise<Segment[]> {
@@ -144,6 +148,11 @@ export class OutputLog {
 const isNew = async (path: string): Promise<boolean> => (await ifPresent(stat(path)))?.nlink === 1;
 
 const removeAll = (paths: readonly string[]): Promise<void> => runStep(...paths.map((path) => change.rm(path, { force: true })));
+
+/** The times go first, while no other file can have the inode. */
+async function removeSegments(segments: readonly Segment[]): Promise<void> {
+  await removeAll([...(await Promise.all(segments.map(timesFileOf))), ...segments.map(({ path }) => path)]);
+}
 
 async function partOf({ path, start, end }: Segment, from: number, to: number): Promise<Buffer> {
   const position = Math.max(from, start);
