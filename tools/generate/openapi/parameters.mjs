@@ -44,6 +44,7 @@ const QUERY = {
   'x-audit?before': [integer, 'Only the entries before this ID.'],
   'x-output?after': [text, 'The `cursor` of an earlier reply, or 0 for the oldest output. Default: the newest MiB.'],
   'x-output?tail': [integer, 'Only that many lines at the end.'],
+  'x-output?times': [flag, 'Adds the time of each line.'],
   'x-operations?before': [text, 'Only the operations that ended before this time, in RFC 3339.'],
 };
 

@@ -60,6 +60,7 @@ export const COMMANDS: readonly LazyCommand[] = [
     load: async () => (await import('./instance/create.js')).launch,
   },
   { name: 'list', aliases: ['ls'], short: 'List instances', load: async () => (await import('./instance/list.js')).list },
+  { name: 'logs', short: 'Print the output of an application container', load: async () => (await import('./instance/logs.js')).logs },
   {
     name: 'low-level',
     short: 'Low-level commands for instances',

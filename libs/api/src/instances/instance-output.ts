@@ -4,4 +4,6 @@ export interface InstanceOutput {
   readonly text: string;
   /** As `after` of the next request, it selects the output that follows `text`. */
   readonly cursor: string;
+  /** With `times=true`: when each line of `text` was written, in milliseconds since 1970. 0: unknown. */
+  readonly times?: readonly number[];
 }

@@ -40,8 +40,9 @@ export class InstanceOutputs {
         `Instance ${quote(instance.name)} has no output log: it is not an application container. Use "incus console --show-log"`,
       );
     const driver = this.runtime.driver(instance.type);
-    const { text, end } = hasApplicationRecords(driver) ? await driver.readOutput(driverRef(instance), range) : { text: '', end: 0 };
-    return { text, cursor: String(end) };
+    if (!hasApplicationRecords(driver)) return { text: '', cursor: '0' };
+    const { text, end, times } = await driver.readOutput(driverRef(instance), range);
+    return { text, cursor: String(end), ...(times && { times }) };
   }
 
   private async rotate(): Promise<void> {

@@ -1,5 +1,5 @@
 import { Controller, Get, Inject } from '@nestjs/common';
-import { quote } from '@incus/api/values/go-text.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import type { Caller } from '../../core/access/caller.js';
 import { type Reply, sync } from '../../core/http/reply.js';
@@ -16,7 +16,11 @@ export class OutputController {
 
   @Get()
   async get(@CallerOf caller: Caller, @PathName('name') name: string, @QueryOf query: URLSearchParams): Promise<Reply> {
-    const range = { after: countOf('after', query.get('after')), tail: countOf('tail', query.get('tail')) };
+    const range = {
+      after: countOf('after', query.get('after')),
+      tail: countOf('tail', query.get('tail')),
+      withTimes: isTrue(query.get('times')),
+    };
     return sync(await this.outputs.read(await this.instances.record(caller, name), range));
   }
 }
