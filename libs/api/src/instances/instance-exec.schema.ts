@@ -1,5 +1,5 @@
-import { type Shape, flag, integer, nullableConfigMap, struct, text, texts, uint32 } from '../values/go-json.schema.js';
-import type { InstanceExecPost } from './instance-exec.js';
+import { type Shape, flag, integer, nullableConfigMap, struct, structOrNull, text, texts, uint32 } from '../values/go-json.schema.js';
+import type { ApplicationExec, InstanceExecPost } from './instance-exec.js';
 
 const instanceExecPostFields = {
   command: texts,
@@ -12,6 +12,7 @@ const instanceExecPostFields = {
   user: uint32,
   group: uint32,
   cwd: text,
+  x_application: structOrNull<ApplicationExec>({ user: text, entrypoint: flag }),
 } satisfies Shape<InstanceExecPost>;
 
 export const InstanceExecPostSchema = struct<InstanceExecPost>(instanceExecPostFields);

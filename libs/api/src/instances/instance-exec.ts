@@ -20,4 +20,14 @@ export interface InstanceExecPost {
   group: number;
   /** Empty: the home of the user, or `/`. */
   cwd: string;
+  /** Replaces `user` and `group` in an application container. Extension `x_stack_commands`. */
+  x_application?: ApplicationExec | null;
+}
+
+/** Runs a command as Docker does. */
+export interface ApplicationExec {
+  /** `USER[:GROUP]`, as names or IDs. Empty: the user of the container's own command. */
+  user: string;
+  /** The image's `ENTRYPOINT` gets the command as its arguments, or the image's `CMD` if the command is empty. */
+  entrypoint: boolean;
 }

@@ -27,7 +27,7 @@ const account: Check = (value) => {
   return /^\w[\w.@$-]{0,254}$/.test(value) ? undefined : `Invalid name or ID ${quote(value)}`;
 };
 
-const userAndGroup: Check = (value) => {
+export const userAndGroup: Check = (value) => {
   const parts = value.split(':');
   return parts.length > 2 ? 'Expected USER or USER:GROUP' : parts.map(account).find((error) => error !== undefined);
 };

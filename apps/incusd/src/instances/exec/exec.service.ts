@@ -19,6 +19,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { resourcesOf } from '../core/instance-resources.js';
 import { runningEnvironment } from '../oci/running-application.js';
+import { applicationProcess, type ExecProcess } from './application-exec.js';
 
 interface Recording {
   readonly stdout: string;
@@ -50,9 +51,10 @@ export class ExecService {
   async exec(caller: Caller, instance: InstanceRecord, post: InstanceExecPost): Promise<Operation> {
     if (!this.runtime.isRunning(instance.id)) throw invalid('Instance is not running');
     if (this.runtime.isFrozen(instance.id)) throw invalid('Instance is frozen');
-    if (post.command.length === 0) throw invalid('No command specified');
+    const execProcess = await this.processOf(instance, post);
+    if (execProcess.command.length === 0) throw invalid('No command specified');
     if (post.interactive && post['record-output']) throw invalid('Cannot use "interactive" in combination with "record-output"');
-    const request = await this.requestOf(instance, post);
+    const request = await this.requestOf(instance, post, execProcess);
     return post['wait-for-websocket'] ? this.withSockets(caller, instance, post, request) : this.detached(caller, instance, post, request);
   }
 
@@ -140,11 +142,20 @@ export class ExecService {
     };
   }
 
-  private async requestOf(instance: InstanceRecord, post: InstanceExecPost): Promise<ExecRequest> {
-    const configured = await runningEnvironment(this.specs.known(instance), instance.expandedConfig);
+  private async processOf(instance: InstanceRecord, post: InstanceExecPost): Promise<ExecProcess> {
+    if (!post.x_application) return { command: post.command, uid: post.user, gid: post.group, groups: [] };
+    return applicationProcess(this.specs.known(instance), instance.expandedConfig, post.command, post.x_application);
+  }
+
+  private async requestOf(
+    instance: InstanceRecord,
+    post: InstanceExecPost,
+    { command, uid, gid, groups, home }: ExecProcess,
+  ): Promise<ExecRequest> {
+    const configured = await runningEnvironment(this.specs.known(instance), instance.expandedConfig, home);
     const environment: Record<string, string> = { ...configured, ...post.environment };
     environment['PATH'] ??= '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
-    if (post.user === 0) {
+    if (uid === 0) {
       environment['HOME'] ??= '/root';
       environment['USER'] ??= 'root';
     }
@@ -152,10 +163,11 @@ export class ExecService {
     for (const [key, value] of Object.entries(environment))
       if (key === '' || `${key}${value}`.includes('\0') || key.includes('=')) throw invalid(`Invalid environment variable "${key}"`);
     return {
-      command: post.command,
+      command,
       environment: Object.fromEntries(Object.entries(environment).sort(([a], [b]) => (a < b ? -1 : 1))),
-      user: post.user,
-      group: post.group,
+      user: uid,
+      group: gid,
+      groups,
       cwd: post.cwd || instance.expandedConfig['oci.cwd'] || (environment['HOME'] ?? '/'),
       terminal: post.interactive ? { width: post.width, height: post.height } : undefined,
     };
