@@ -18,6 +18,7 @@ export function supportedExtensions(gate?: Pick<VersionGate, 'has'>): readonly s
     ...unless('stackBackups', ['x_stack_backups']),
     ...unless('stackData', ['x_stack_data']),
     ...unless('workflows', ['x_backup_restore_restart']),
+    ...unless('stackCommands', ['x_stack_commands']),
     ...unless('stacks', ['x_stacks']),
     ...unless('protectionSetup', ['x_protection_setup']),
     ...unless('backupSets', ['x_backup_sets']),

@@ -1,7 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { invalid } from '@incus/base/fault.js';
-import { isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
-import { type ApplyObject, applyTitle } from '@incus/api/server/apply.js';
+import { type Fault, invalid } from '@incus/base/fault.js';
 import type { StackPost } from '@incus/api/server/stack.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -10,93 +8,60 @@ import type { Operation } from '../core/operations/operation.js';
 import { StoreOf } from '../core/store.port.js';
 import { objectUrl } from '../projects/sets/object-names.js';
 import { demandRequest } from '../projects/sets/request-rights.js';
-import { type Run, StackOperations } from '../projects/sets/stack-operations.js';
-import { stateOf } from './apply/updates/checkpoint-requests.js';
+import { StackOperations } from '../projects/sets/stack-operations.js';
 import { StackMoves } from './stack-moves.js';
-import type { Service } from '../projects/sets/stack-services.js';
-import { servicesIn } from './apply/updates/checkpoint-objects.js';
-import { unkeptPaths } from '../instances/oci/image-volumes.js';
-import { ApplyWorkflow } from './apply/apply-workflow.js';
-import { objectsOfStack, requireSameStack, type StackRef, stackRefOf } from './stack-ref.js';
+import { objectsOfStack, stackRefOf } from './stack-ref.js';
 import { StackPower } from './stack-power.js';
 import { RollbackWorkflow } from './rollback-workflow.js';
+import { StackImages } from './stack-images.js';
 
 /** The description of each operation, and the request below a service that the caller must be allowed. */
 const ACTIONS = {
   start: ['Starting stack', 'PUT', 'state'],
   stop: ['Stopping stack', 'PUT', 'state'],
+  restart: ['Restarting stack', 'PUT', 'state'],
+  pull: ['Pulling images of stack', 'POST', 'rebuild'],
   update: ['Updating stack', 'POST', 'rebuild'],
   rollback: ['Rolling back stack', 'PUT'],
   move: ['Moving stack', 'POST'],
 } as const;
 
-/** What `incus stack` does to a whole stack. */
+/** What `incus stack` does to a stack that is up. */
 @Injectable()
 export class StackActions {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(StackOperations) private readonly runs: StackOperations,
-    @Inject(ApplyWorkflow) private readonly applying: ApplyWorkflow,
+    @Inject(StackImages) private readonly images: StackImages,
     @Inject(StackPower) private readonly power: StackPower,
     @Inject(RollbackWorkflow) private readonly rollbacks: RollbackWorkflow,
     @Inject(StackMoves) private readonly moves: StackMoves,
   ) {}
 
   /** @throws Fault `not-found`, `forbidden` */
-  async begin(caller: Caller, name: string, { action, member = '', id = 0, snapshot = '' }: StackPost): Promise<Operation> {
-    if (member !== '' && action !== 'move') throw invalid(`The action ${quote(action)} takes no member`);
-    if (snapshot !== '' && action !== 'rollback') throw invalid(`The action ${quote(action)} takes no snapshot`);
+  async begin(caller: Caller, name: string, post: StackPost): Promise<Operation> {
+    const { action, member = '', id = 0, snapshot = '', services = [] } = post;
+    requireOwnFields(post);
     const [description, method, ...below] = ACTIONS[action];
     const instances = (await this.store.read((view) => objectsOfStack(view, caller, name))).filter(({ kind }) => kind === 'instance');
-    if (instances.length === 0) throw invalid(`Stack ${quote(name)} is down. Apply its file again, or run "incus stack up"`);
+    const up = action === 'pull' ? 'incus stack up --pull always' : 'incus stack up';
+    if (instances.length === 0) throw invalid(`Stack ${quote(name)} is down. Apply its file again, or run "${up}"`);
     for (const one of instances) this.store.readNow((view) => demandRequest(view, caller, method, objectUrl(one, ...below)));
     const stack = this.store.readNow((view) => stackRefOf(view, caller.project, name, { id, snapshot }));
     return this.runs.begin(caller, { description }, (run) => {
       if (action === 'move') return this.moves.run(run, stack, member);
       if (action === 'rollback') return this.rollbacks.run(run, stack);
-      return action === 'update' ? this.update(run, stack) : this.power[action](run, stack);
-    });
-  }
-
-  /** @throws Fault `not-found`, `forbidden` */
-  async beginDown(caller: Caller, name: string, withVolumes: boolean, id: number): Promise<Operation> {
-    const doomed = (await this.store.read((view) => objectsOfStack(view, caller, name))).filter(
-      ({ kind }) => withVolumes || kind !== 'volume',
-    );
-    if (doomed.length === 0 && !withVolumes) throw invalid(`Stack ${quote(name)} is down already. Its volumes and files go with --volumes`);
-    for (const one of doomed) this.store.readNow((view) => demandRequest(view, caller, 'DELETE', objectUrl(one)));
-    const stack = this.store.readNow((view) => stackRefOf(view, caller.project, name, { id, snapshot: '' }));
-    return this.runs.begin(caller, { description: 'Taking down stack' }, (run) =>
-      this.applying.run(run, stack.set, async (held) => {
-        requireSameStack(stack, held);
-        if (!withVolumes) servicesIn(this.store, held).forEach(requireDataOnVolumes);
-        const post = { set: stack.set, prune: true, merge: true, objects: [], discard: doomed.map(applyTitle) };
-        return { post, facts: { keepsVolumes: !withVolumes }, goesDown: true };
-      }),
-    );
-  }
-
-  private update(run: Run, stack: StackRef): Promise<void> {
-    return this.applying.run(run, stack.set, async (held) => {
-      requireSameStack(stack, held);
-      const objects = await Promise.all(servicesIn(this.store, held).map((service) => withNewestImage(run, service)));
-      return { post: { set: stack.set, objects, prune: false, merge: true, discard: [] }, facts: { isPartial: true } };
+      if (action === 'update' || action === 'pull') return this.images[action](run, stack, post);
+      return this.power[action](run, stack, services);
     });
   }
 }
 
-/** A service that is stopped gets its new image, and stays stopped. */
-async function withNewestImage(run: Run, { object, instance }: Service): Promise<ApplyObject> {
-  if (object.source === null) run.note(`The image of ${object.name} came from no registry, so it is not updated`);
-  const isStopped = object.state !== 'once' && !isBetweenRestarts(instance.config) && (await stateOf(run, object)).status === 'Stopped';
-  return { ...object, pull: 'always', state: isStopped ? 'stopped' : object.state };
-}
-
-/** A stack of release 0.2.0 has the `VOLUME`s of its images on its root disks. @throws Fault `invalid` */
-function requireDataOnVolumes({ instance }: Service): void {
-  const paths = unkeptPaths(instance).join(', ');
-  if (paths !== '')
-    throw invalid(
-      `Nothing was changed. Instance ${quote(instance.name)} keeps data in ${paths}, which is on no volume. Apply the file again, which moves it to one, or give it up with --volumes`,
-    );
+/** @throws Fault `invalid` */
+function requireOwnFields({ action, member, snapshot, services = [], no_rollback, wait_timeout }: StackPost): void {
+  const refusal = (field: string): Fault => invalid(`The action ${quote(action)} takes no ${field}`);
+  if (member && action !== 'move') throw refusal('member');
+  if (snapshot && action !== 'rollback') throw refusal('snapshot');
+  if (services.length > 0 && (action === 'move' || action === 'rollback')) throw refusal('services');
+  if ((no_rollback || wait_timeout) && action !== 'update') throw refusal('options of an update');
 }

@@ -11,6 +11,7 @@ import { StackActions } from './stack-actions.js';
 import { StacksService } from './stacks.service.js';
 import { StackSources } from './stack-sources.js';
 import { StackRestores } from './stack-restores.js';
+import { StackDown } from './stack-down.js';
 
 @Controller('1.0')
 export class StacksController {
@@ -19,6 +20,7 @@ export class StacksController {
     @Inject(StackActions) private readonly actions: StackActions,
     @Inject(StackSources) private readonly sources: StackSources,
     @Inject(StackRestores) private readonly restores: StackRestores,
+    @Inject(StackDown) private readonly downs: StackDown,
   ) {}
 
   @Get('x-stacks')
@@ -50,7 +52,7 @@ export class StacksController {
   async down(@CallerOf caller: Caller, @PathName('name') name: string, @QueryOf query: URLSearchParams): Promise<Reply> {
     const id = query.get('stack-id') ?? '0';
     if (!/^\d{1,15}$/.test(id)) throw invalid(`Invalid stack-id ${quote(id)}: it must be a number`);
-    return accepted(await this.actions.beginDown(caller, name, isTrue(query.get('volumes')), Number(id)));
+    return accepted(await this.downs.begin(caller, name, isTrue(query.get('volumes')), Number(id)));
   }
 
   @Get('x-stack-layouts/:name')

@@ -2,6 +2,7 @@ import { Module } from '@nestjs/common';
 import { ApplyModule } from './apply/apply.module.js';
 import { EvacuationModule } from '../cluster/evacuation/evacuation.module.js';
 import { BackupRepositoriesModule } from '../protection/backups/backup-repositories.module.js';
+import { ImagesModule } from '../instances/images/images.module.js';
 import { StackActions } from './stack-actions.js';
 import { StackMoves } from './stack-moves.js';
 import { StacksController } from './stacks.controller.js';
@@ -10,10 +11,12 @@ import { StackPower } from './stack-power.js';
 import { RollbackWorkflow } from './rollback-workflow.js';
 import { StackSources } from './stack-sources.js';
 import { StackRestores } from './stack-restores.js';
+import { StackDown } from './stack-down.js';
+import { StackImages } from './stack-images.js';
 
 @Module({
-  imports: [ApplyModule, BackupRepositoriesModule, EvacuationModule],
+  imports: [ApplyModule, BackupRepositoriesModule, EvacuationModule, ImagesModule],
   controllers: [StacksController],
-  providers: [StackActions, StackMoves, StackPower, RollbackWorkflow, StackRestores, StackSources, StacksService],
+  providers: [StackActions, StackDown, StackImages, StackMoves, StackPower, RollbackWorkflow, StackRestores, StackSources, StacksService],
 })
 export class StacksModule {}

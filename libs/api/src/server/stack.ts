@@ -5,6 +5,9 @@ import type { StackRevision } from './stack-source.js';
 import type { StackData } from './stack-data.js';
 
 export const STACKS_EXTENSION = 'x_stacks';
+export const STACK_COMMANDS_EXTENSION = 'x_stack_commands';
+/** The key of a service with the fingerprint of a newer image that `pull` has got. A rebuild removes it. */
+export const PULLED_KEY = 'image.x_pulled';
 /** A stack is the set of this prefix and its name. */
 export const STACK_SET_PREFIX = 'compose.';
 /** The key of an instance that names its service. */
@@ -52,7 +55,7 @@ export interface Stack {
   readonly revisions?: readonly StackRevision[];
 }
 
-export const STACK_ACTIONS = ['start', 'stop', 'update', 'rollback', 'move'] as const;
+export const STACK_ACTIONS = ['start', 'stop', 'restart', 'pull', 'update', 'rollback', 'move'] as const;
 
 /** `POST /1.0/x-stacks/NAME`. `DELETE` takes the stack down, and with `volumes=true` deletes its volumes and files too. */
 export interface StackPost {
@@ -63,6 +66,11 @@ export interface StackPost {
   readonly id?: number;
   /** `rollback` fails unless this is the snapshot of the checkpoint. Empty: the checkpoint at the time of the request. */
   readonly snapshot?: string;
+  /** Empty: all. Not for `rollback` and `move`. Extension `x_stack_commands`, as `restart`, `pull` and the fields below. */
+  readonly services?: readonly string[];
+  /** For `update`, as in `/1.0/x-apply`. */
+  readonly no_rollback?: boolean;
+  readonly wait_timeout?: number;
 }
 
 /** `GET /1.0/x-stack-layouts/NAME`: how the file of a stack is translated. */

@@ -305,6 +305,8 @@ export const NEWER_FEATURES = {
   manageFirewalls: 25,
   // Release 0.3.0 knows neither the step, nor a copy that lacks a volume which a different copy carries.
   groupMoves: 25,
+  // Release 0.3.0 ignores `x_application`, and runs the command as root.
+  stackCommands: 25,
   // The table `nodes_restarts`.
   announcedRestarts: 25,
   // Release 0.3.0 ignores `dry_run` of a restore in place, and backs up no stack as a whole.
