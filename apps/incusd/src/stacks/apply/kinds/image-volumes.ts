@@ -8,6 +8,7 @@ import { findInstance, type InstanceRecord } from '@incus/db/repositories/instan
 import { getProfileDefinition, profileExists } from '@incus/db/repositories/projects/profiles.repository.js';
 import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { findImage } from '@incus/db/repositories/images/images.repository.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { ImageSource, isRemote, type SourceImage } from '../../../instances/images/image-source.port.js';
 import { devicesOfType } from '../../../instances/core/device-selectors.js';
@@ -90,11 +91,20 @@ export class ImageVolumes {
   private async declaredPaths(caller: Caller, wanted: ApplyObject, stored?: InstanceRecord, pulled?: SourceImage): Promise<string[]> {
     const { source, project, image } = wanted;
     const pathsIn = (list: string | undefined): string[] => (list ?? '').split(':').filter((path) => path !== '' && path !== '/');
-    if (pulled === undefined && stored?.config[APPLY_KEYS.image] === image) return pathsIn(stored.config[IMAGE_VOLUMES_KEY]);
-    const known =
-      pulled ?? (source !== null && isRemote(source) ? await this.images.cached({ ...caller, project }, source, 'container') : undefined);
+    const isSame =
+      stored?.config[APPLY_KEYS.image] === image && (stored.config['volatile.base_image'] ?? '').startsWith(source?.fingerprint ?? '');
+    if (pulled === undefined && isSame) return pathsIn(stored.config[IMAGE_VOLUMES_KEY]);
+    const known = pulled ?? (await this.presentImage({ ...caller, project }, source));
     const keys = known && (await ociImageKeys(known, await this.images.ensureLocal(known)));
     return pathsIn(keys?.[IMAGE_VOLUMES_KEY]);
+  }
+
+  /** A Compose file names an imported image by its fingerprint. The plan reports one that is missing. */
+  private async presentImage(caller: Caller, source: ApplyObject['source']): Promise<SourceImage | undefined> {
+    if (source === null) return undefined;
+    if (isRemote(source)) return this.images.cached(caller, source, 'container');
+    const record = this.store.readNow((view) => findImage(view, caller.project, source.fingerprint ?? ''));
+    return record && this.images.find(caller, source);
   }
 }
 
