@@ -35,13 +35,19 @@ export async function readCompose(
   const described = await new Translation({ ...project, name, directory: options.directory, conversion, layout, server, files }).objects();
   const source = files.sourceOf(sources, options, project.usedVariables ?? new Set(), server.isLocal);
   // Documents in the same directory are a different set, which pruning this one must leave alone.
-  return { set: STACK_SET_PREFIX + name, described, source };
+  return { set: STACK_SET_PREFIX + name, described, source, model: project.root, mayBuild: given.trees !== undefined };
 }
 
 /** Translates files as the client that stored them did. @throws Error that names the file and the line */
-export async function readStoredCompose(name: string, files: StoredFiles, server: ComposeServer, conversion?: Conversion): Promise<Input> {
+export async function readStoredCompose(
+  name: string,
+  files: StoredFiles,
+  server: ComposeServer,
+  conversion?: Conversion,
+  services: readonly string[] = [],
+): Promise<Input> {
   const { compose, directory, profiles, environment_files: environmentFiles, on_server: isLocal } = files.source;
   const sources = compose.flatMap((file) => yamlSources(file.name, file.text));
   if (!sources.some((source) => isCompose(YamlValue.of(source)))) throw new Error('This is not a Compose file: it has no "services"');
-  return readCompose(sources, { directory, name, profiles, environmentFiles }, files, { ...server, isLocal }, conversion);
+  return readCompose(sources, { directory, name, profiles, environmentFiles, services }, files, { ...server, isLocal }, conversion);
 }

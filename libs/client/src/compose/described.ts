@@ -24,6 +24,10 @@ export interface Input {
   readonly described: readonly Described[];
   /** The files of a stack, for the server to keep. */
   readonly source?: StackSource;
+  /** The Compose files as one. */
+  readonly model?: YamlValue;
+  /** They are the client's own. Stored files never make a client read its directories. */
+  readonly mayBuild?: boolean;
 }
 
 /** The errors of a plan, each with the file and the line of its object. */

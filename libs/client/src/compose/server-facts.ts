@@ -3,6 +3,7 @@ import type { Network } from '@incus/api/networks/network.js';
 import type { Profile } from '@incus/api/projects/profile.js';
 import type { StackLayout } from '@incus/api/server/stack.js';
 import type { StoragePool } from '@incus/api/storage/storage-pool.js';
+import type { Image } from '@incus/api/images/image.js';
 import { path, type Query } from '../calls.js';
 import { type ComposeServer, TOO_OLD } from './translate/stack.js';
 
@@ -33,6 +34,7 @@ export async function readComposeServer(read: Read, known: Known): Promise<Compo
   ]);
   return {
     ...known,
+    images: await read<Image[]>('/1.0/images', { recursion: 1 }),
     profileDevices: profile.devices ?? {},
     networks: networks.filter(({ managed }) => managed).map(({ name, type, config }) => ({ name, type, config: config ?? {} })),
     sharedPools: pools.filter(({ driver }) => driver === 'cephfs').map(({ name }) => name),

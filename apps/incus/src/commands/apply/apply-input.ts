@@ -12,11 +12,12 @@ import type { Cli } from '../../cli/cli.js';
 import { confirm, printMade, runOnSet } from './run.js';
 import { fillVolumes } from './compose/volume-fills.js';
 import { type UpdateChoices, updateFields } from './update-flags.js';
+import { type BuildChoices, withBuiltImages } from './build/service-builds.js';
 
 /** The exit code of a dry run that found something to change. */
 const DRIFT = 2;
 
-export interface ApplyChoices extends UpdateChoices {
+export interface ApplyChoices extends UpdateChoices, BuildChoices {
   readonly 'dry-run': boolean;
   readonly prune: boolean;
   readonly yes: boolean;
@@ -32,7 +33,14 @@ export interface ApplyChoices extends UpdateChoices {
 }
 
 /** Shows the plan for an input, and carries it out. */
-export async function applyInput(cli: Cli, client: IncusClient, { set, described, source }: Input, flags: ApplyChoices): Promise<void> {
+export async function applyInput(
+  cli: Pick<Cli, 'quiet' | 'exitCode'>,
+  client: IncusClient,
+  input: Input,
+  flags: ApplyChoices,
+): Promise<void> {
+  const { set, source } = input;
+  const described = await withBuiltImages(client, input, { ...flags, quiet: cli.quiet });
   const { prune, restart } = flags;
   const objects = described.map(({ object }) => compact(restart && object.kind === 'instance' ? { ...object, restart } : object));
   const isOnServer = await client.hasExtension(STACKS_EXTENSION);
@@ -50,7 +58,7 @@ export async function applyInput(cli: Cli, client: IncusClient, { set, described
   };
   const plan = await makePlan();
   if (!cli.quiet) report(plan, described, set.startsWith(STACK_SET_PREFIX));
-  if (flags['dry-run'] && plan.changes.length > 0) cli.exitCode = DRIFT;
+  if (flags['dry-run'] && (plan.changes.length > 0 || described !== input.described)) cli.exitCode = DRIFT;
   if (flags['dry-run']) return;
   const discard = confirmedLosses(plan, flags.yes);
   const files = {

@@ -6,6 +6,7 @@ import { Export } from './export.js';
 import { readInput } from './input.js';
 import { applyInput } from './apply-input.js';
 import { UPDATE_FLAGS } from './update-flags.js';
+import { BUILD_FLAGS } from './build/service-builds.js';
 
 export const apply = command({
   name: 'apply',
@@ -35,6 +36,7 @@ incus apply --export --project shop > shop.yaml
     'no-store': boolFlag('Keep no files of the stack on the server, and delete those that it has'),
     restart: boolFlag('Restart the instances whose changes need it'),
     ...UPDATE_FLAGS,
+    ...BUILD_FLAGS,
     set: textFlag('Name of the set (default: the name of the file or directory)'),
     profile: listFlag('Profile of the Compose file whose services run too'),
     'env-file': listFlag('File with the variables of the Compose file (default: .env)'),
@@ -43,7 +45,7 @@ incus apply --export --project shop > shop.yaml
   },
   async run({ cli, args, flags, usage }) {
     const { file: paths = [], prune, restart } = flags;
-    const updates = flags['force-recreate'] || flags['no-rollback'] || flags['wait-timeout'] > 0;
+    const updates = flags.build || flags['force-recreate'] || flags['no-rollback'] || flags['wait-timeout'] > 0;
     if (
       flags.export &&
       (paths.length > 0 || updates || prune || restart || flags.exact || flags.merge || flags['dry-run'] || flags.set !== '')

@@ -23,6 +23,8 @@ export interface InputOptions {
   /** Empty: named after the input. */
   readonly set: string;
   readonly profile?: readonly string[] | undefined;
+  /** Their profiles are active too. */
+  readonly services?: readonly string[] | undefined;
   readonly 'env-file'?: readonly string[] | undefined;
 }
 
@@ -44,7 +46,7 @@ export async function readInput({ cli, client, remote }: Destination, paths: rea
     const directory = resolve(existsSync(file) ? dirname(file) : '.');
     return readCompose(
       sources,
-      { directory, name: set, profiles, environmentFiles },
+      { directory, name: set, profiles, environmentFiles, services: options.services },
       localFiles(),
       await composeServer(cli, client, remote),
     );

@@ -10,12 +10,12 @@ import { printErrorLine, printLine } from '../../output/stdio.js';
 
 const DONE = { create: 'Created', update: 'Updated', delete: 'Deleted' } as const;
 
-export function printMade(cli: Cli, change: ApplyName & Pick<ApplyChange, 'action'>): void {
+export function printMade(cli: Pick<Cli, 'quiet'>, change: ApplyName & Pick<ApplyChange, 'action'>): void {
   if (!cli.quiet) printLine(`${DONE[change.action]} ${applyTitle(change)}`);
 }
 
 /** Waits for the server's operation on a set, and prints what it did, also if it fails. @returns The number of changes */
-export async function runOnSet(cli: Cli, client: IncusClient, request: Parameters<typeof runOperation>[2]): Promise<number> {
+export async function runOnSet(cli: Pick<Cli, 'quiet'>, client: IncusClient, request: Parameters<typeof runOperation>[2]): Promise<number> {
   const report = ({ made = [], notes = [] }: ApplyOutcome): number => {
     for (const change of made) printMade(cli, change);
     for (const note of new Set(notes)) printErrorLine(note);

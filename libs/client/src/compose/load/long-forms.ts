@@ -100,12 +100,24 @@ function hosts(value: YamlValue): YamlValue {
 
 const granted = eachItem(shortAs((value) => value.withFields({ source: value.text() })));
 
+/** A name alone gets the value of that variable. */
+const assignments =
+  (variables: Variables): Rewrite =>
+  (value) =>
+    pairs(value).map((entry, name) => (entry.isGiven ? entry : entry.with(variables.get(name))));
+
+function build(value: YamlValue, variables: Variables): YamlValue {
+  if (value.kind !== 'map') return value.withFields({ context: value.text() });
+  return fields({ args: assignments(variables), labels: pairs, additional_contexts: pairs, extra_hosts: hosts, secrets: granted })(value);
+}
+
 const service = (variables: Variables): Rewrite =>
   fields({
     ...{ labels: pairs, annotations: pairs, sysctls: pairs, dns: list, dns_search: list, dns_opt: list, tmpfs: list, label_file: list },
     ...{ ports: eachItem(shortAs(port)), volumes: eachItem(shortAs(mount)), devices: eachItem(shortAs(device)) },
     ...{ secrets: granted, configs: granted, extra_hosts: hosts },
-    environment: (value) => pairs(value).map((entry, name) => (entry.isGiven ? entry : entry.with(variables.get(name)))),
+    environment: assignments(variables),
+    build: (value) => build(value, variables),
     env_file: (value) => eachItem(shortAs((item) => item.withFields({ path: item.text() })))(list(value)),
     extends: shortAs((value) => value.withFields({ service: value.text() })),
     depends_on: byName((item) => item.withFields({ condition: 'service_started' })),

@@ -14,6 +14,8 @@ export interface LoadOptions {
   /** Empty: from the variables, the files or the directory. */
   readonly name: string;
   readonly profiles: readonly string[];
+  /** The profiles of these services are active too. */
+  readonly services?: readonly string[] | undefined;
   /** Instead of `.env`. */
   readonly environmentFiles: readonly string[];
 }
@@ -158,8 +160,9 @@ export function loadProject(sources: readonly YamlSource[], options: LoadOptions
   const root = new Loader(files).model(sources, { directory, variables, parents: [] });
   const active =
     options.profiles.length > 0 ? options.profiles : (variables.get('COMPOSE_PROFILES') ?? '').split(',').map((one) => one.trim());
+  const implied = (options.services ?? []).flatMap((key) => root.get('services').get(key).get('profiles').texts());
   const isActive = (profiles: readonly string[]): boolean =>
-    profiles.length === 0 || active.includes('*') || profiles.some((one) => active.includes(one));
+    profiles.length === 0 || active.includes('*') || profiles.some((one) => active.includes(one) || implied.includes(one));
   const all = root.get('services');
   const services = all.map((service) => (isActive(service.get('profiles').texts()) ? withFilesRead(service, files, variables) : undefined));
   if (variables.unset.size > 0)

@@ -2,17 +2,23 @@ import { messageOf } from '@incus/base/fault.js';
 import type { ApplyObject } from '@incus/api/server/apply.js';
 import { ARCHITECTURES } from '@incus/api/values/architecture.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { findImported } from '@incus/api/images/imported-images.js';
+import type { InstanceSource } from '@incus/api/instances/instance.js';
 import type { YamlValue } from '../yaml-value.js';
 import { oneOf } from './known-keys.js';
-import type { Stack } from './stack.js';
+import { servicesOf, type Stack } from './stack.js';
 
-const BUILD_ADVICE = 'Build the image elsewhere, push it to a registry, and name it with "image"';
+export const importedSource = (fingerprint: string): InstanceSource => ({
+  type: 'image',
+  fingerprint,
+  certificate: '',
+  allow_inconsistent: false,
+});
 
 function pullOf(policy: YamlValue): ApplyObject['pull'] {
   // Asking at every apply is at least as often.
   if (/^(always|refresh|daily|weekly|every_\w+)$/.test(policy.text())) return 'always';
-  if (policy.text() === 'build') policy.fail(`the server builds no images. ${BUILD_ADVICE}`);
-  return oneOf(policy, ['always', 'never', 'missing', 'if_not_present']) === 'never' ? 'never' : '';
+  return oneOf(policy, ['always', 'never', 'missing', 'if_not_present', 'build']) === 'never' ? 'never' : '';
 }
 
 function architectureOf(platform: YamlValue): string {
@@ -26,16 +32,26 @@ function architectureOf(platform: YamlValue): string {
   return found?.name ?? platform.fail(`${quote(platform.text())} is not supported. Name a platform of Linux, such as linux/amd64`);
 }
 
-export async function imageOf(
-  service: YamlValue,
-  { server, files }: Stack,
-): Promise<Pick<ApplyObject, 'image' | 'source' | 'pull' | 'architecture'>> {
-  const [image, build] = [service.get('image'), service.get('build')];
-  if (image.text() === '')
-    return build.isGiven ? build.fail(`not supported without "image". ${BUILD_ADVICE}`) : service.fail('the service has no image');
-  if (build.isGiven) files.warn(build.problem(`nothing is built: the image ${quote(image.text())} is pulled instead`));
-  return {
-    ...{ image: image.text(), pull: pullOf(service.get('pull_policy')), architecture: architectureOf(service.get('platform')) },
-    source: await server.sourceOf(image.text()).catch((error: unknown) => image.fail(messageOf(error))),
-  };
+/** @returns Without a source if the client has to build the image. */
+export async function imageOf(service: YamlValue, stack: Stack): Promise<Pick<ApplyObject, 'image' | 'source' | 'pull' | 'architecture'>> {
+  const { server, files } = stack;
+  const named = service.get('image');
+  const build = service.get('build');
+  const policy = service.get('pull_policy');
+  if (!build.isGiven && named.text() === '') service.fail('the service has no image');
+  if (!build.isGiven && policy.text() === 'build') policy.fail('the service has no "build"');
+  const key = [...servicesOf(stack)].find(([, other]) => other === service)?.[0];
+  const image = named.text() || `${stack.name}-${key}`.toLowerCase();
+  const common = { image, architecture: architectureOf(service.get('platform')) };
+  const pull = pullOf(policy);
+  const isOnlyBuilt = named.text() === '' || policy.text() === 'build';
+  const imported = isOnlyBuilt || pull !== 'always' ? findImported(server.images ?? [], image) : undefined;
+  if (imported !== undefined) return { ...common, pull: '', source: importedSource(imported.fingerprint) };
+  if (build.isGiven && files.trees === undefined) {
+    if (isOnlyBuilt)
+      build.fail(`the server does not have the image ${quote(image)}. To build it, run "incus apply" in the directory of this file`);
+    files.warn(build.problem(`nothing is built: the image ${quote(image)} is pulled instead`));
+  }
+  if (isOnlyBuilt) return { ...common, pull: '', source: null };
+  return { ...common, pull, source: await server.sourceOf(image).catch((error: unknown) => named.fail(messageOf(error))) };
 }

@@ -1,3 +1,4 @@
+import type { Image } from '@incus/api/images/image.js';
 import type { InstanceSource } from '@incus/api/instances/instance.js';
 import { STACKS_EXTENSION, type StackLayout } from '@incus/api/server/stack.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
@@ -24,6 +25,8 @@ export interface ComposeServer {
   readonly networks: readonly KnownNetwork[];
   /** Pools whose volumes several members can mount at once. */
   readonly sharedPools: readonly string[];
+  /** An imported one is taken instead of that of a registry. */
+  readonly images?: readonly Image[];
   layoutOf(stack: string): Promise<StackLayout>;
   sourceOf(reference: string): Promise<InstanceSource>;
   /** Hexadecimal. */

@@ -339,7 +339,6 @@ networks:
   ])('%s sets %s', async (keys, key, value) => expect((await service(keys)).config[key]).toEqual(value));
 
   test.each([
-    ['build: .', /nothing is built/],
     ['command: a && b', /it ends before "&"/],
     ['cap_add: [SYS_MODULE]', /cannot load kernel modules/],
     ['network_mode: host, ports: ["80:80"]', /no ports are published/],
@@ -370,7 +369,7 @@ networks:
   ])('%s is refused by its name', (keys, message) => expect(service(keys)).rejects.toThrow(message));
 
   test.each([
-    ['services: { web: { build: . } }', /build: not supported without "image". Build/],
+    ['services: { web: { image: web, pull_policy: build } }', /the service has no "build"/],
     ['services: { a_b: { image: a }, a-b: { image: b } }', /would be named "app-a-b"/],
     ['services: { a: { image: a } }\nnetworks: { default: { external: true, name: other_default } }', /"other_default" does not exist/],
   ])('%s is refused', (text, message) => expect(translated(text)).rejects.toThrow(message));

@@ -23,7 +23,7 @@ const urlOf = ({ pool, name }: ApplyName): string => volumeUrlOf(pool, 'custom',
 
 /** @param makePlan A plan says on which member a volume belongs, and has the mark of its set. */
 export async function fillVolumes(
-  cli: Cli,
+  cli: Pick<Cli, 'quiet'>,
   client: IncusClient,
   described: readonly Described[],
   makePlan: () => Promise<ApplyPlan>,
@@ -59,7 +59,7 @@ async function create(client: IncusClient, creation: ApplyChange): Promise<strin
   return attempt;
 }
 
-async function copy(cli: Cli, client: IncusClient, volume: ApplyName, { source, target }: VolumeFill): Promise<void> {
+async function copy(cli: Pick<Cli, 'quiet'>, client: IncusClient, volume: ApplyName, { source, target }: VolumeFill): Promise<void> {
   const sftp = await SftpClient.at(client, urlOf(volume));
   const progress = new Progress(cli.quiet);
   try {
