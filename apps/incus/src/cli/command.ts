@@ -40,6 +40,8 @@ export interface CommandSpec<F extends FlagSet> {
   readonly flags: F;
   /** Least and most arguments; -1 is any number. Absent: not checked. */
   readonly arity?: readonly [min: number, max: number];
+  /** The index of the argument that begins a command line. The flags after it are that command's. */
+  readonly commandLineAt?: number;
   /** Checks flags before arguments are counted. */
   readonly check?: (flags: FlagValues<F>) => void;
   readonly run: (call: Call<F>) => Promise<void> | void;
@@ -57,6 +59,7 @@ export interface Command {
   readonly flags: FlagSet;
   readonly commands: readonly Command[];
   readonly arity: readonly [min: number, max: number] | undefined;
+  readonly commandLineAt?: number | undefined;
   /** False: a group that shows its help, not its usage, when it is called alone. */
   readonly runnable: boolean;
   /** Undefined in groups. */
@@ -80,6 +83,7 @@ export function command<F extends FlagSet>(spec: CommandSpec<F> | (Omit<CommandS
     flags: spec.flags ?? noFlags,
     commands: [],
     arity: spec.arity,
+    commandLineAt: spec.commandLineAt,
     runnable: true,
     run: async (call) => run(call),
     check,

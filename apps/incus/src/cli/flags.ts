@@ -68,9 +68,9 @@ export class FlagError extends Error {
 export const findShort = (flags: FlagSet, short: string): string | undefined =>
   Object.keys(flags).find((name) => flags[name]!.short === short);
 
-/** Flags may stand anywhere among the arguments; `--` ends them. */
-export function parseFlags(flags: FlagSet, argv: readonly string[]): ParsedFlags {
-  return new FlagParser(flags).parse(argv);
+/** Flags may stand anywhere among the arguments; `--` ends them, and so does the argument at `commandLineAt`. */
+export function parseFlags(flags: FlagSet, argv: readonly string[], commandLineAt = Infinity): ParsedFlags {
+  return new FlagParser(flags).parse(argv, commandLineAt);
 }
 
 class FlagParser {
@@ -83,7 +83,7 @@ class FlagParser {
     for (const [name, flag] of Object.entries(flags)) this.values[name] = flag.initial;
   }
 
-  parse(argv: readonly string[]): ParsedFlags {
+  parse(argv: readonly string[], commandLineAt: number): ParsedFlags {
     this.rest = [...argv];
     for (let word = this.rest.shift(); word !== undefined; word = this.rest.shift()) {
       if (word === '--') {
@@ -93,6 +93,7 @@ class FlagParser {
       if (!word.startsWith('-') || word === '-') this.args.push(word);
       else if (word.startsWith('--')) this.long(word);
       else this.shorts(word.slice(1), word);
+      if (this.args.length > commandLineAt) this.args.push(...this.rest.splice(0));
     }
     return { values: this.values, changed: this.changed, args: this.args };
   }

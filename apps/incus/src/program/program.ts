@@ -63,7 +63,7 @@ export class Program {
   private async runCommand(path: readonly Command[], argv: readonly string[]): Promise<number> {
     const command = path.at(-1)!;
     const names = path.map((step) => step.name);
-    const parsed = parseKnown({ ...GLOBAL_FLAGS, ...command.flags }, names, argv);
+    const parsed = parseKnown(command, names, argv);
     const help: HelpOptions = { path: [PROGRAM, ...names], subCommands: parsed.values['sub-commands'] === true };
     if (parsed.values['help'] === true) {
       print(helpText(command, help));
@@ -152,9 +152,9 @@ export class Program {
   }
 }
 
-function parseKnown(flags: FlagSet, names: readonly string[], argv: readonly string[]): ParsedFlags {
+function parseKnown({ flags, commandLineAt }: Command, names: readonly string[], argv: readonly string[]): ParsedFlags {
   try {
-    return parseFlags(flags, argv);
+    return parseFlags({ ...GLOBAL_FLAGS, ...flags }, argv, commandLineAt);
   } catch (error) {
     const habit = lxdFlagHabit(names, argv);
     throw habit === '' ? error : new Error(`${messageOf(error)}${habit}`, { cause: error });

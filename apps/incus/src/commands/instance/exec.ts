@@ -1,6 +1,8 @@
 import { isatty } from 'node:tty';
 import { messageOf } from '@incus/base/fault.js';
 import { execInstance } from '@incus/client/exec-session.js';
+import type { IncusClient } from '@incus/client/incus-client.js';
+import type { InstanceExecPost } from '@incus/api/instances/instance-exec.js';
 import { CommandFailure } from '../../cli/command-failure.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, intFlag, listFlag, textFlag } from '../../cli/flags.js';
@@ -48,41 +50,45 @@ incus exec c1 -- ls -lh /
     }
     const [target, ...words] = args;
     const { client, name } = await cli.resource(target!);
-    const interactive = wantsTerminal(flags, isatty);
-    const restore = interactive && isatty(0) ? makeRaw() : undefined;
-    try {
-      const size = terminalSize(1);
-      const request = {
-        command: words,
-        interactive,
-        environment: environmentOf(flags.env ?? []),
-        width: size?.width ?? 0,
-        height: size?.height ?? 0,
-        user: flags.user,
-        group: flags.group,
-        cwd: flags.cwd,
-      };
-      exitOnClosedOutput();
-      const session = await execInstance(client, name, request, {
-        stdin: flags['disable-stdin'] ? undefined : process.stdin,
-        stdout: process.stdout,
-        stderr: process.stderr,
-      });
-      if (session.control !== undefined) forwardSignals(session.control, interactive, size);
-      try {
-        cli.exitCode = (await session.wait()).exitCode ?? 0;
-      } catch (error) {
-        restore?.();
-        throw new CommandFailure(messageOf(error), session.exitCode() ?? 1, { cause: error });
-      }
-    } finally {
-      restore?.();
-    }
+    const request = {
+      command: words,
+      interactive: wantsTerminal(flags, isatty),
+      environment: environmentOf(flags.env ?? []),
+      user: flags.user,
+      group: flags.group,
+      cwd: flags.cwd,
+    };
+    cli.exitCode = await runAttached(client, name, request, !flags['disable-stdin']);
   },
 });
 
+/** Runs a command with the streams and signals of this process. @returns Its exit code */
+export async function runAttached(
+  client: IncusClient,
+  name: string,
+  request: Partial<InstanceExecPost>,
+  hasInput: boolean,
+): Promise<number> {
+  const { interactive = false } = request;
+  const restore = interactive && isatty(0) ? makeRaw() : undefined;
+  try {
+    const size = terminalSize(1);
+    exitOnClosedOutput();
+    const streams = { stdin: hasInput ? process.stdin : undefined, stdout: process.stdout, stderr: process.stderr };
+    const session = await execInstance(client, name, { ...request, width: size?.width ?? 0, height: size?.height ?? 0 }, streams);
+    if (session.control !== undefined) forwardSignals(session.control, interactive, size);
+    try {
+      return (await session.wait()).exitCode ?? 0;
+    } catch (error) {
+      throw new CommandFailure(messageOf(error), session.exitCode() ?? 1, { cause: error });
+    }
+  } finally {
+    restore?.();
+  }
+}
+
 /** The kind of terminal goes along; everything else only when asked for. */
-function environmentOf(entries: readonly string[]): Record<string, string> {
+export function environmentOf(entries: readonly string[]): Record<string, string> {
   // Windows consoles understand what xterm does, and do not say so.
   const term = process.env['TERM'] ?? (process.platform === 'win32' ? 'xterm-256color' : undefined);
   return { ...(term === undefined ? {} : { TERM: term }), ...Object.fromEntries(entries.map((entry) => splitOnce(entry, '='))) };

@@ -1,13 +1,15 @@
-import type { StackPost } from '@incus/api/server/stack.js';
+import { STACK_COMMANDS_EXTENSION, type StackPost } from '@incus/api/server/stack.js';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, textFlag } from '../../cli/flags.js';
 import { localDate } from '../../output/dates.js';
 import { printLine } from '../../output/stdio.js';
 import { confirm, runOnSet } from '../apply/run.js';
-import { namedStack, STACK_USAGE } from './named-stack.js';
+import { UPDATE_FLAGS } from '../apply/update-flags.js';
+import { namedService, namedStack, SERVICES_USAGE, STACK_USAGE } from './named-stack.js';
 
 const COMMON = { usage: STACK_USAGE, arity: [1, 1] } as const;
+const FOR_SERVICES = { usage: SERVICES_USAGE, arity: [1, -1] } as const;
 
 async function act(
   cli: Cli,
@@ -19,29 +21,60 @@ async function act(
   return runOnSet(cli, client, { method: 'POST', url, body: { action, ...fields } });
 }
 
+/** An older server would ignore the names, and act on all services. */
+async function actOnServices(
+  cli: Cli,
+  [argument, ...services]: readonly string[],
+  action: StackPost['action'],
+  fields: Pick<StackPost, 'no_rollback' | 'wait_timeout'> = {},
+): Promise<number> {
+  const { client, url, read } = await namedStack(cli, argument);
+  const isNewer = services.length > 0 || action === 'restart' || action === 'pull' || Object.values(fields).some(Boolean);
+  if (isNewer) await client.requireExtension(STACK_COMMANDS_EXTENSION);
+  const all = services.length === 0 ? [] : (await read()).services;
+  for (const name of services) namedService(all, name);
+  return runOnSet(cli, client, { method: 'POST', url, body: { action, services, ...fields } });
+}
+
 export const start = command({
-  ...COMMON,
+  ...FOR_SERVICES,
   name: 'start',
   short: 'Start the services of a stack, each after those that it depends on',
-  run: async ({ cli, args }) => void (await act(cli, args[0], 'start')),
+  run: async ({ cli, args }) => void (await actOnServices(cli, args, 'start')),
 });
 
 export const stop = command({
-  ...COMMON,
+  ...FOR_SERVICES,
   name: 'stop',
   short: 'Stop the services of a stack, each before those that it depends on',
-  run: async ({ cli, args }) => void (await act(cli, args[0], 'stop')),
+  run: async ({ cli, args }) => void (await actOnServices(cli, args, 'stop')),
+});
+
+export const restart = command({
+  ...FOR_SERVICES,
+  name: 'restart',
+  short: 'Stop and start the services of a stack',
+  run: async ({ cli, args }) => void (await actOnServices(cli, args, 'restart')),
+});
+
+export const pull = command({
+  ...FOR_SERVICES,
+  name: 'pull',
+  short: 'Download the newest images of the services of a stack, for the next "incus stack up"',
+  run: async ({ cli, args }) => void (await actOnServices(cli, args, 'pull')),
 });
 
 export const update = command({
-  ...COMMON,
+  ...FOR_SERVICES,
   name: 'update',
   short: 'Update the services of a stack to the newest images of their tags',
   long: `Update the services of a stack to the newest images of their tags
 
 If a service then fails, all services and volumes go back to their state before the update.`,
-  async run({ cli, args }) {
-    if ((await act(cli, args[0], 'update')) === 0 && !cli.quiet) printLine('All images are the newest');
+  flags: { 'no-rollback': UPDATE_FLAGS['no-rollback'], 'wait-timeout': UPDATE_FLAGS['wait-timeout'] },
+  async run({ cli, args, flags }) {
+    const fields = { no_rollback: flags['no-rollback'], wait_timeout: flags['wait-timeout'] };
+    if ((await actOnServices(cli, args, 'update', fields)) === 0 && !cli.quiet) printLine('All images are the newest');
   },
 });
 

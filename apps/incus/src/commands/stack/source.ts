@@ -26,15 +26,22 @@ import { confirm } from '../apply/run.js';
 import { namedStack, STACK_USAGE } from './named-stack.js';
 import type { Input } from '@incus/client/compose/described.js';
 import type { Conversion } from '@incus/client/compose/translate/stack.js';
+import { UPDATE_FLAGS } from '../apply/update-flags.js';
 
-const revisionFlag = textFlag('Revision of the files (default: the newest)');
+export const revisionFlag = textFlag('Revision of the files (default: the newest)');
 
-const APPLY_FLAGS = {
+export const APPLY_FLAGS = {
+  ...UPDATE_FLAGS,
   revision: revisionFlag,
   'dry-run': boolFlag('Show the plan, and change nothing'),
   prune: boolFlag('Delete what the files no longer describe'),
   yes: boolFlag('Apply the files of others, and delete data, without asking', 'y'),
 };
+
+export interface ReadChoices extends Partial<Pick<ApplyChoices, 'yes' | 'dry-run'>> {
+  /** Their profiles are active too. */
+  readonly services?: readonly string[];
+}
 
 export async function storedStack(cli: Cli, argument: string | undefined, wanted: string) {
   const { client, remote, url, read } = await namedStack(cli, argument);
@@ -45,12 +52,13 @@ export async function storedStack(cli: Cli, argument: string | undefined, wanted
   if (wanted === '' && newest?.has_source !== true)
     throw new Error(`The server does not have the present files of stack ${quote(name)}. Apply them once with "incus apply"`);
   const { value: source } = await client.get<StackSource>(`${url}/revisions/${encodeURIComponent(wanted || String(newest?.revision))}`);
-  const translate = async (changed: StackSource, choices: ApplyChoices, conversion?: Conversion): Promise<Input> => {
+  const translate = async (changed: StackSource, choices: ReadChoices, conversion?: Conversion): Promise<Input> => {
     const author = (revisions.find(({ revision }) => revision === Number(wanted)) ?? newest)?.author ?? '';
     if (!choices.yes && !choices['dry-run'] && author !== (await client.get<Server>('/1.0')).value.auth_user_name)
       confirm('This applies', 'Apply', `the files of ${quote(author)} with your rights and registry logins`);
     const files = new StoredFiles(changed);
-    const input = await readStoredCompose(name, files, await composeServer(cli, client, remote), conversion).catch((error: unknown) => {
+    const server = await composeServer(cli, client, remote);
+    const input = await readStoredCompose(name, files, server, conversion, choices.services).catch((error: unknown) => {
       const advice = files.missing.size === 0 ? '' : '. Only the stored files are read: add others with "incus apply"';
       throw new Error(messageOf(error) + advice, { cause: error });
     });
@@ -113,18 +121,6 @@ export const cat = command({
     const { content } = fileOf((await storedStack(cli, args[0], flags.revision)).source, args[1]);
     if (process.stdout.isTTY) print(content.toString());
     else printRaw(content);
-  },
-});
-
-export const up = command({
-  name: 'up',
-  usage: STACK_USAGE,
-  short: 'Apply the stored files of a stack again',
-  arity: [1, 1],
-  flags: APPLY_FLAGS,
-  async run({ cli, args, flags }) {
-    const { source, applyAs } = await storedStack(cli, args[0], flags.revision);
-    await applyAs(source, flags);
   },
 });
 
