@@ -190,7 +190,12 @@ export const SUITES = [
     [...BACKUPS, ...CLIENTS, ...daemon('stacks/ protection/')],
     'stack servers',
   ),
-  slow('release/stacks', release('stacks.'), [...INSTANCES, ...NETWORKS, ...CLIENTS, ...daemon('stacks/apply/ stacks/')], 'stack servers'),
+  slow(
+    'release/stacks',
+    release('stacks. stack-applications.'),
+    [...INSTANCES, ...NETWORKS, ...CLIENTS, ...daemon('stacks/apply/ stacks/')],
+    'stack servers',
+  ),
   slow(
     'release/reverse-proxy',
     release('reverse-proxy.'),
