@@ -12,6 +12,11 @@ export const EXEMPTIONS: readonly Exemption[] = [
     reason: 'Needs Docker Hub. test/system/application-containers.test.ts runs such commands with a registry of its own',
   },
   { page: 'docs/instances/stacks.md', commands: /^incus /, reason: 'Needs a registry. test/release/stacks.test.ts runs such commands' },
+  {
+    page: 'docs/instances/own-images.md',
+    commands: /^(docker|incus) /,
+    reason: 'Needs Docker. test/system/stack-commands.test.ts imports such archives',
+  },
   ...['docs/start/moving-from-proxmox.md', 'docs/start/moving-from-vmware.md'].map((page) => ({
     page,
     commands: /^(incus|ssh) /,
