@@ -4,6 +4,7 @@ import { Fault, invalid } from '@incus/base/fault.js';
 import { architectureOf } from '@incus/api/values/architecture.js';
 import type { ImageMetadata } from '@incus/api/images/image-metadata.js';
 import type { ImagesPost, ImagesPostSource } from '@incus/api/images/image.js';
+import { IMPORTED_ID } from '@incus/api/images/imported-images.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { isUnsetTimestamp } from '@incus/api/values/time.js';
@@ -144,11 +145,13 @@ export class ImagePublishService {
   /** The metadata of the instance's base image, overridden by the request. */
   private async metadataOf(volumePath: string, instance: InstanceRecord, post: ImagesPost): Promise<ImageMetadata> {
     const inherited = await readMetadata(volumePath);
+    // An import of the original archive must not take the changed files for its own.
+    const properties = Object.fromEntries(Object.entries(inherited?.properties ?? {}).filter(([name]) => name !== IMPORTED_ID));
     return {
       architecture: architectureOf(instance.architecture),
       creation_date: Math.floor(clock.nowMs() / 1000),
       expiry_date: isUnsetTimestamp(post.expires_at) ? (inherited?.expiry_date ?? 0) : Math.floor(Date.parse(post.expires_at) / 1000),
-      properties: { ...withOwnDefaults(inherited?.properties ?? {}, instance.expandedConfig), ...post.properties },
+      properties: { ...withOwnDefaults(properties, instance.expandedConfig), ...post.properties },
       templates: inherited?.templates ?? {},
     };
   }
