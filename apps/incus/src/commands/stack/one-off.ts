@@ -5,6 +5,7 @@ import type { Instance, InstanceSource } from '@incus/api/instances/instance.js'
 import { APPLY_KEYS, type ApplyObject, type ApplyPlan } from '@incus/api/server/apply.js';
 import { withoutIdentity } from '@incus/api/server/copy-rules.js';
 import { PULLED_KEY, STACK_SET_PREFIX } from '@incus/api/server/stack.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Described } from '@incus/client/compose/described.js';
 import { commandWords } from '@incus/client/compose/load/command-words.js';
 import { importedSource } from '@incus/client/compose/translate/image.js';
@@ -27,10 +28,14 @@ const OWN_KEYS = {
   'security.protection.delete': 'false',
 };
 
+/** A dependent volume would be deleted with the container. */
+const borrowed = (device: ConfigMap): ConfigMap => Object.fromEntries(Object.entries(device).filter(([option]) => option !== 'dependent'));
+
 /** The body that creates it. */
 export async function oneOffOf(client: IncusClient, service: ApplyObject, withPorts: boolean) {
   const { name, type, profiles, architecture } = service;
   const ports = Object.entries(service.devices).filter(([, device]) => withPorts && device['type'] === 'proxy');
+  const devices = Object.entries(withoutIdentity(service, service).devices).map(([key, device]) => [key, borrowed(device)] as const);
   const wanted = {
     name: `${name.slice(0, 50)}-run-${randomBytes(4).toString('hex')}`,
     type,
@@ -38,7 +43,7 @@ export async function oneOffOf(client: IncusClient, service: ApplyObject, withPo
     architecture,
     ephemeral: true,
     config: { ...Object.fromEntries(Object.entries(service.config).filter(([key]) => !LEFT_OUT.test(key))), ...OWN_KEYS },
-    devices: { ...withoutIdentity(service, service).devices, ...Object.fromEntries(ports) },
+    devices: Object.fromEntries([...devices, ...ports]),
   };
   return { ...wanted, ...(await plannedSettings(client, wanted)), source: await sourceOf(client, service) };
 }

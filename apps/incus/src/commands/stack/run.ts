@@ -1,6 +1,7 @@
 import { messageOf } from '@incus/base/fault.js';
 import type { ApplyObject } from '@incus/api/server/apply.js';
 import { type Stack, STACK_COMMANDS_EXTENSION } from '@incus/api/server/stack.js';
+import type { StackSource } from '@incus/api/server/stack-source.js';
 import { ApplySteps } from '@incus/client/apply-steps.js';
 import { appendQuery } from '@incus/client/calls.js';
 import type { Described } from '@incus/client/compose/described.js';
@@ -57,8 +58,8 @@ ${FILES_HELP}`,
     const body = await oneOffOf(client, service, flags['service-ports']);
     const url = path`/1.0/instances/${body.name}`;
     try {
-      await send(client, 'POST', '/1.0/instances', body);
-      await send(client, 'PUT', `${url}/state`, { action: 'start' });
+      // In one request: only a container that has started deletes itself.
+      await send(client, 'POST', '/1.0/instances', { ...body, start: true });
       cli.exitCode = await execInService(client, body.name, line, flags);
     } finally {
       await remove(client, url).catch((error: unknown) => printWarning(`Instance ${body.name} was not deleted: ${messageOf(error)}`));
@@ -88,14 +89,19 @@ async function provide({ client, input, stack, choices }: StackFiles, needed: re
   // The plan lacks the container, and would choose the member of a volume without it.
   const location = (await client.isClustered()) ? (stack?.services[0]?.location ?? '') : '';
   const described = missing.map((one) => (one.object.kind === 'volume' ? { ...one, object: { ...one.object, location } } : one));
-  const { set, source } = input;
-  const storesFiles = source !== undefined && stack?.revisions?.[0]?.has_source !== false;
+  const source = stack === undefined ? input.source : await presentSource(client, stack);
   await applyInput(
     silent,
     client,
-    { set, described, ...(storesFiles && { source }) },
-    { ...choices, 'dry-run': false, prune: false, yes: false },
+    { set: input.set, described, ...(source && { source }) },
+    { ...choices, baseRevision: stack?.revisions?.[0]?.revision, 'dry-run': false, prune: false, yes: false },
   );
+}
+
+/** The stored files stay as they are: those of this command were not applied to the services. */
+async function presentSource(client: IncusClient, { name, revisions: [newest] = [] }: Stack): Promise<StackSource | undefined> {
+  if (newest?.has_source !== true) return undefined;
+  return (await client.get<StackSource>(path`/1.0/x-stacks/${name}/revisions/${String(newest.revision)}`)).value;
 }
 
 async function awaitDependencies(client: IncusClient, { waits_for: conditions }: ApplyObject): Promise<void> {
