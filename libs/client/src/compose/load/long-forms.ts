@@ -108,7 +108,14 @@ const assignments =
 
 function build(value: YamlValue, variables: Variables): YamlValue {
   if (value.kind !== 'map') return value.withFields({ context: value.text() });
-  return fields({ args: assignments(variables), labels: pairs, additional_contexts: pairs, extra_hosts: hosts, secrets: granted })(value);
+  return fields({
+    args: assignments(variables),
+    labels: pairs,
+    additional_contexts: pairs,
+    extra_hosts: hosts,
+    secrets: granted,
+    ssh: (keys) => pairs(list(keys)),
+  })(value);
 }
 
 const service = (variables: Variables): Rewrite =>

@@ -12,14 +12,22 @@ const OPTIONS = {
   network: '--network',
   shm_size: '--shm-size',
   args: '--build-arg',
-  labels: '--label',
-  ssh: '--ssh',
   cache_from: '--cache-from',
   cache_to: '--cache-to',
   tags: '-t',
 };
 const SWITCHES = { no_cache: '--no-cache', pull: '--pull' };
-const OTHER_KEYS = ['context', 'dockerfile', 'dockerfile_inline', 'additional_contexts', 'extra_hosts', 'secrets', 'platforms'];
+const OTHER_KEYS = [
+  'context',
+  'dockerfile',
+  'dockerfile_inline',
+  'additional_contexts',
+  'extra_hosts',
+  'labels',
+  'ssh',
+  'secrets',
+  'platforms',
+];
 
 export interface BuildPlace {
   /** The `secrets` of the Compose file. */
@@ -48,10 +56,17 @@ export function buildArguments(build: YamlValue, place: BuildPlace): string[] {
     ...Object.entries(OPTIONS).flatMap(([key, option]) => wordsOf(build.get(key)).flatMap((word) => [option, word])),
     ...Object.entries(SWITCHES).flatMap(([key, option]) => (build.get(key).flag() ? [option] : [])),
     ...wordsOf(build.get('extra_hosts')).flatMap((host) => ['--add-host', host.replace('=', ':')]),
-    ...contexts.flatMap(([name, value]) => ['--build-context', `${name}=${locationOf(value)}`]),
+    ...contexts.flatMap(([name, value]) => ['--build-context', `${name}=${furtherContext(value)}`]),
+    ...Object.entries(build.get('labels').textMap()).flatMap(([name, text]) => ['--label', `${name}=${text}`]),
+    ...[...build.get('ssh').entries()].flatMap(([id, key]) => ['--ssh', key.text() === '' ? id : `${id}=${locationOf(key)}`]),
     ...secretOptions(build.get('secrets'), place),
     contextOf(build),
   ];
+}
+
+function furtherContext(value: YamlValue): string {
+  if (value.text().startsWith('service:')) value.fail('a service cannot be a context. Name its image with docker-image://NAME');
+  return locationOf(value);
 }
 
 function dockerfileOption(build: YamlValue, { scratch }: BuildPlace): string[] {

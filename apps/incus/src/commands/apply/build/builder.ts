@@ -13,7 +13,8 @@ const save: Commands['save'] = (tag, archive) => ['save', '-o', archive, tag];
 
 /** In the order of preference. The OCI format has no HEALTHCHECK. */
 const BUILDERS: Readonly<Record<string, Commands>> = {
-  docker: { build: ['build'], save },
+  // A named builder may keep the image to itself, and `save` would write an earlier one. Without Buildx, the option is unknown.
+  docker: { build: process.env['BUILDX_BUILDER'] ? ['build', '--load'] : ['build'], save },
   podman: { build: ['build', '--format=docker'], save },
   buildah: { build: ['build', '--format=docker', '--layers'], save: (tag, archive) => ['push', tag, `docker-archive:${archive}:${tag}`] },
 };
