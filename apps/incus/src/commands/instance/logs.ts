@@ -7,7 +7,7 @@ import { type IncusClient, path } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, type FlagValues, textFlag } from '../../cli/flags.js';
 import { quoted } from '../../output/go-text.js';
-import { printLine } from '../../output/stdio.js';
+import { printLine, printWarning } from '../../output/stdio.js';
 import { interleave, type OutputLine, OutputReader } from './output-reader.js';
 
 const POLL_MS = 500;
@@ -29,7 +29,10 @@ export const readOutput = async (client: IncusClient, instance: string, query: Q
 
 function sinceMs(text: string): number {
   if (text === '') return 0;
-  const timeMs = /^\d{4}-/.test(text) ? Date.parse(text) : Date.now() - 1000 * (durationSeconds(text) ?? Number.NaN);
+  if (/^\d{9,}(\.\d+)?$/.test(text)) return 1000 * Number(text);
+  // JavaScript reads a date without a time as UTC.
+  const time = /^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00` : text;
+  const timeMs = /^\d{4}-/.test(text) ? Date.parse(time) : Date.now() - 1000 * (durationSeconds(text) ?? Number.NaN);
   if (Number.isNaN(timeMs))
     throw new Error(`Invalid --since ${quoted(text)}: use a time such as 2026-05-01T12:00, or a duration such as 10m`);
   return timeMs;
@@ -41,7 +44,12 @@ export async function printLogs(sources: readonly LogSource[], flags: FlagValues
   if (!/^(\d*|all)$/.test(flags.tail)) throw new Error(`Invalid --tail ${quoted(flags.tail)}: use a number of lines`);
   const earliestMs = sinceMs(flags.since);
   const readers = sources.map(({ read }) => new OutputReader(read, { tail: flags.tail.replace('all', ''), follow: flags.follow }));
+  let hasWarned = false;
   const show = ({ text, timeMs }: OutputLine, index: number): void => {
+    if (timeMs === 0 && earliestMs > 0 && !hasWarned) {
+      hasWarned = true;
+      printWarning('--since leaves out the lines that have no time, because an earlier release started their container');
+    }
     if (timeMs >= earliestMs) printLine(`${sources[index]?.prefix}${flags.timestamps ? `${timeText(timeMs)} ` : ''}${text}`);
   };
   await interleave(readers, show);
