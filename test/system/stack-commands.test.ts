@@ -18,7 +18,7 @@ let daemon: TestDaemon;
 const pathOf = (name: string): string => join(daemon.dir, 'shop', name);
 
 function run(line: string, input: string | Buffer = ''): CommandResult {
-  const env = { PATH: `${pathOf('bin')}:${process.env['PATH']}`, INCUS_BUILDER: 'docker' };
+  const env = { PATH: `${pathOf('bin')}:${process.env['PATH']}`, INCUS_BUILDER: 'docker', BUILDX_BUILDER: 'remote' };
   return daemon.incus(line.split(' '), { client: 'ours', env, input });
 }
 
@@ -51,7 +51,7 @@ beforeAll(async () => {
     pathOf('compose.yaml'),
     `services:
   db: { image: ${new URL(registry.url).host}/db, network_mode: none }
-  web: { build: { args: [WORD], target: last }, depends_on: [db], network_mode: none }
+  web: { build: { args: [WORD], target: last, ssh: [default, git=key] }, depends_on: [db], network_mode: none }
   tool: { image: app, profiles: [tools], depends_on: [db], environment: [WORD], volumes: ["work:/work"], network_mode: none }
 volumes: { work: }`,
   );
@@ -73,6 +73,13 @@ test('archives are imported under their tags, and a known image only gets the ne
   expect(ok('image alias list -f csv -c a').split('\n').sort()).toEqual(['app:1', 'app:latest', 'example.org/app:2', 'mine']);
 });
 
+test('a published container does not count as the archive that it came from', () => {
+  ok('init mine changed');
+  ok('publish changed --alias changed --compression none');
+  ok('delete changed');
+  expect(ok('image show changed')).not.toContain('oci.imported');
+});
+
 test('a damaged archive is refused, and leaves nothing', () => {
   const [layer = { name: '' }, ...rest] = savedEntries('bad', {});
   expect(run('image import -', archive({ ...layer, data: archive({ name: 'other' }) }, ...rest)).stderr).toContain('diffid mismatch');
@@ -91,8 +98,8 @@ test('only an apply of local files builds an image', () => {
   expect(existsSync(pathOf('arguments'))).toBe(false);
   writeFileSync(pathOf('built.tar'), app('shop-web:latest', 'first'));
   ok(`stack up -d -f ${pathOf('')}`);
-  const options = `-f ${pathOf('Dockerfile')} --target last --build-arg WORD=hello`;
-  expect(readFileSync(pathOf('arguments'), 'utf8')).toBe(`build -t shop-web:latest ${options} ${pathOf('')}\n`);
+  const options = `-f ${pathOf('Dockerfile')} --target last --build-arg WORD=hello --ssh default --ssh git=${pathOf('key')}`;
+  expect(readFileSync(pathOf('arguments'), 'utf8')).toBe(`build --load -t shop-web:latest ${options} ${pathOf('')}\n`);
   expect(ok('stack show shop')).toContain('shop_web_data');
   rmSync(pathOf('arguments'));
   expect(ok(`apply -f ${pathOf('')}`)).toMatch(/^No changes/);
@@ -120,9 +127,11 @@ test('logs are in the order in which they were written', async () => {
 
 test('run starts the dependencies, passes streams and status, and leaves no container', () => {
   ok('stack stop shop db');
-  const result = run('stack run --rm shop tool sh -e', 'echo $ENTERED $WORD $(id -un); cd /work; echo failed >&2; exit 3');
+  const history = ok('stack history shop');
+  const result = run('stack run --rm --profile tools shop tool sh -e', 'echo $ENTERED $WORD $(id -un); cd /work; echo failed >&2; exit 3');
   expect(result).toEqual({ status: 3, stdout: 'yes hello web\n', stderr: 'failed\n' });
   expect(ok('list -f csv -c ns')).toBe('shop-db,RUNNING\nshop-web,RUNNING');
+  expect(ok('stack history shop')).toBe(history);
 });
 
 test('config prints a file that describes the same stack', () => {
