@@ -36,13 +36,15 @@ export async function oneOffOf(client: IncusClient, service: ApplyObject, withPo
   const { name, type, profiles, architecture } = service;
   const ports = Object.entries(service.devices).filter(([, device]) => withPorts && device['type'] === 'proxy');
   const devices = Object.entries(withoutIdentity(service, service).devices).map(([key, device]) => [key, borrowed(device)] as const);
+  // Without this key, it would be set up as a service of an earlier release.
+  const init: ConfigMap = service.config['oci.init'] ? { 'oci.init': 'true' } : {};
   const wanted = {
     name: `${name.slice(0, 50)}-run-${randomBytes(4).toString('hex')}`,
     type,
     profiles,
     architecture,
     ephemeral: true,
-    config: { ...Object.fromEntries(Object.entries(service.config).filter(([key]) => !LEFT_OUT.test(key))), ...OWN_KEYS },
+    config: { ...Object.fromEntries(Object.entries(service.config).filter(([key]) => !LEFT_OUT.test(key))), ...OWN_KEYS, ...init },
     devices: Object.fromEntries([...devices, ...ports]),
   };
   return { ...wanted, ...(await plannedSettings(client, wanted)), source: await sourceOf(client, service) };
