@@ -10,6 +10,7 @@
  * --hosts=FILE --template=FILE   see dhcp-hosts.c
  * --options=LIST                 further options for RESOLV-CONF
  * --resolver                     see dns-resolver.c
+ * --names=LIST                   NAME=INSTANCE: the resolver answers with the addresses of that instance
  * --mesh=LIST                    the interfaces on mesh networks
  *
  * The container and its neighbours can send it any packet. So it can open no file once it listens, and has one capability: to
@@ -58,9 +59,9 @@ static struct shared_file resolv_conf;
 
 /* An empty text if it is not given. The saved arguments of earlier releases have none. */
 static struct {
-	const char *hosts, *template, *resolver_options, *mesh;
+	const char *hosts, *template, *resolver_options, *mesh, *names;
 	bool has_resolver;
-} options = { "", "", "", "", false };
+} options = { "", "", "", "", "", false };
 
 static int open_file(const char *path, int flags)
 {
@@ -107,6 +108,7 @@ static int take_options(char **words)
 		take_value(words[count], "--template=", &options.template);
 		take_value(words[count], "--options=", &options.resolver_options);
 		take_value(words[count], "--mesh=", &options.mesh);
+		take_value(words[count], "--names=", &options.names);
 		options.has_resolver |= is(words[count], "--resolver");
 	}
 	return count;
@@ -382,7 +384,7 @@ int command_dhcp(int argc, char **argv)
 	}
 	close(sock);
 	if (options.has_resolver)
-		dns_open(interfaces, interface_count, argv[SERVERS]);
+		dns_open(interfaces, interface_count, argv[SERVERS], options.names);
 	drop_privileges(&init, strdup(argv[RECORD]));
 	if (write(parent, "", 1) != 1)
 		fail("report the start");

@@ -72,9 +72,10 @@ static void copy_start(const struct query *query, size_t size, uint8_t *to)
 	memset(to + 6, 0, 6);
 }
 
-size_t dns_query_below(const struct query *query, const char *domain, int type, uint8_t *to)
+/* Replaces the question's name from `at` on. */
+static size_t query_with(const struct query *query, size_t at, const char *domain, int type, uint8_t *to)
 {
-	size_t at = query->name_end - 1, size;
+	size_t size;
 
 	copy_start(query, at, to);
 	size = put_name(to + at, DNS_NAME_BYTES - (at - DNS_HEADER_BYTES), domain);
@@ -84,6 +85,16 @@ size_t dns_query_below(const struct query *query, const char *domain, int type, 
 	memcpy(to + at, query->bytes + query->name_end, TYPE_AND_CLASS_BYTES);
 	to[at + 1] = (uint8_t)type;
 	return at + TYPE_AND_CLASS_BYTES;
+}
+
+size_t dns_query_below(const struct query *query, const char *domain, int type, uint8_t *to)
+{
+	return query_with(query, query->name_end - 1, domain, type, to);
+}
+
+size_t dns_query_for(const struct query *query, const char *name, int type, uint8_t *to)
+{
+	return query_with(query, DNS_HEADER_BYTES, name, type, to);
 }
 
 size_t dns_empty_reply(const struct query *query, int code, uint8_t *to)
@@ -98,7 +109,7 @@ size_t dns_address_reply(const struct query *query, const uint8_t *reply, size_t
 {
 	size_t each = RECORD_HEAD_BYTES + (query->type == DNS_A ? 4u : 16u), all = be_number(reply + 6, 2) * each, used;
 
-	if (asked + all > size)
+	if (asked + all > size || query->name_end + TYPE_AND_CLASS_BYTES + all > DNS_MESSAGE_BYTES)
 		return 0;
 	/* Each record must name its owner by a pointer to the question, which then holds for the container's question too. */
 	for (const uint8_t *record = reply + asked; record < reply + asked + all; record += each) {

@@ -35,6 +35,8 @@ struct lookup {
 	struct sockaddr_in sender;
 	long long due_ms;
 	struct query query;
+	/* The instance that `other_names` gives for the name, or empty. Such a query ends after SHORT_NAME. */
+	char instance[64];
 	enum stage stage;
 	/* The interface or server of this stage that is asked. */
 	int index;
@@ -52,6 +54,8 @@ static const struct interface *interfaces;
 static int interface_count, datagrams, connections;
 static char *configured[CONFIGURED_MAX];
 static int configured_count;
+/* NAME=INSTANCE, with spaces between the pairs. */
+static const char *other_names;
 static struct lookup lookups[DNS_QUERIES_MAX];
 /* In the order of the entries of dns_waits(). */
 static struct lookup *waiting[DNS_QUERIES_MAX];
@@ -69,7 +73,7 @@ static int listen_at(int type, uint16_t port)
 	return fd;
 }
 
-void dns_open(const struct interface *all, int count, const char *servers)
+void dns_open(const struct interface *all, int count, const char *servers, const char *names)
 {
 	uint16_t port = dns_redirect(HIDDEN_PORT) == 0 ? HIDDEN_PORT : DNS_PORT;
 
@@ -81,7 +85,8 @@ void dns_open(const struct interface *all, int count, const char *servers)
 	interface_count = count;
 	char *list = strdup(servers);
 
-	if (list == NULL)
+	other_names = strdup(names);
+	if (list == NULL || other_names == NULL)
 		fail("allocate memory");
 	for (char *server = strtok(list, " "); server != NULL && configured_count < CONFIGURED_MAX; server = strtok(NULL, " "))
 		configured[configured_count++] = server;
@@ -192,6 +197,37 @@ static const char *domain_of(const struct interface *interface, const char *pref
 	return text;
 }
 
+/* Valid until the next call. */
+static const char *in_domain(const char *name, const struct interface *interface)
+{
+	static char text[2 * DNS_NAME_BYTES + 1];
+
+	snprintf(text, sizeof(text), "%.255s%.255s", name, domain_of(interface, "."));
+	return text;
+}
+
+static bool asks_for(const struct query *query, const char *name)
+{
+	return query->name_end == DNS_HEADER_BYTES + strlen(name) + 2 && dns_is_below(query, name);
+}
+
+/* Fills in `instance`. A search list may have added a domain to the name. */
+static bool find_other_name(struct lookup *lookup)
+{
+	const struct query *query = &lookup->query;
+	const char *rest = query->type == DNS_A || query->type == DNS_AAAA ? other_names : "";
+	char name[DNS_NAME_BYTES];
+
+	for (int used; sscanf(rest, " %253[^=]=%63s%n", name, lookup->instance, &used) == 2; rest += used) {
+		for (int i = 0; i < interface_count; i++) {
+			if (asks_for(query, name) || asks_for(query, in_domain(name, &interfaces[i])))
+				return true;
+		}
+	}
+	*lookup->instance = '\0';
+	return false;
+}
+
 /* Writes the message for the present step. Returns 0 if that step does not apply to the query. */
 static size_t write_question(struct lookup *lookup, const struct interface *interface)
 {
@@ -201,6 +237,8 @@ static size_t write_question(struct lookup *lookup, const struct interface *inte
 		int type = lookup->asks_other_family ? DNS_A + DNS_AAAA - query->type : query->type;
 		bool is_short = query->labels == 1;
 
+		if (*lookup->instance != '\0')
+			return dns_query_for(query, in_domain(lookup->instance, interface), type, message_of(lookup));
 		if ((query->type != DNS_A && query->type != DNS_AAAA) || (!is_short && !interface->is_mesh))
 			return 0;
 		return dns_query_below(query, domain_of(interface, is_short ? "" : ALIAS_LABEL), type, message_of(lookup));
@@ -292,7 +330,8 @@ static void take_query(struct lookup *lookup, ssize_t size)
 		memcpy(lookup->query.bytes, message_of(lookup), lookup->query.size = (size_t)size);
 		if (dns_parse(&lookup->query)) {
 			lookup->stage = SHORT_NAME;
-			lookup->index = lookup->code = -1;
+			lookup->index = -1;
+			lookup->code = find_other_name(lookup) ? DNS_NXDOMAIN : -1;
 			ask_next(lookup);
 			return;
 		}

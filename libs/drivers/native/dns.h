@@ -41,6 +41,7 @@ bool dns_is_reply(const struct query *query, const uint8_t *reply, size_t size);
 /* The following write a message to `to`, which has DNS_MESSAGE_BYTES, and return its size. */
 /* A query for the same name below `domain`. 0 if that is no valid name. */
 size_t dns_query_below(const struct query *query, const char *domain, int type, uint8_t *to);
+size_t dns_query_for(const struct query *query, const char *name, int type, uint8_t *to);
 size_t dns_empty_reply(const struct query *query, int code, uint8_t *to);
 /* A reply with the addresses from the reply to a dns_query_below() of `asked` bytes. 0 if that has other records. */
 size_t dns_address_reply(const struct query *query, const uint8_t *reply, size_t size, size_t asked, uint8_t *to);
@@ -50,7 +51,7 @@ int dns_redirect(uint16_t port);
 
 /* dns-resolver.c */
 /* `servers` is a list with spaces. Unless it is empty, these are asked for the names that no network has. */
-void dns_open(const struct interface *interfaces, int count, const char *servers);
+void dns_open(const struct interface *interfaces, int count, const char *servers, const char *names);
 /* Fills in up to DNS_WAITS_MAX entries and returns their number. Lowers `next_ms` to the next timeout. */
 int dns_waits(struct pollfd *waits, long long *next_ms);
 void dns_serve(const struct pollfd *waits);

@@ -149,6 +149,7 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'oci.command': ["Replaces the `CMD` of an application container's image, and keeps its `ENTRYPOINT`. Quoted as for a shell."],
   'oci.cwd': ['Working directory of the command of an application container.', "the image's"],
   'oci.dns.domain': ['DNS domain of an application container.'],
+  'oci.dns.names': ['Names that the resolver of `oci.dns.resolver` answers with the addresses of an instance: `NAME=INSTANCE,...`.'],
   'oci.dns.nameservers': ['DNS servers of an application container, separated by commas.', 'those that DHCP offers'],
   'oci.dns.options': ['Resolver options of an application container, separated by commas, such as `ndots:2,rotate`.'],
   'oci.dns.resolver': ['Gives an application container a resolver at 127.0.0.11, which finds the names of all its networks.', '`false`'],

@@ -47,6 +47,9 @@ const hostEntry: Check = (value) => {
   return atMost(253, hostname)(name);
 };
 
+const otherName: Check = (value) =>
+  /^\w[\w.-]{0,252}=[a-zA-Z\d-]{1,63}$/.test(value) ? undefined : `Invalid entry ${quote(value)}: use NAME=INSTANCE`;
+
 const resolverOption: Check = (value) =>
   /^[a-z][a-z\d_-]*(:\d+)?$/.test(value) ? undefined : `Invalid resolver option ${quote(value)}: use NAME or NAME:NUMBER`;
 
@@ -54,6 +57,7 @@ const sharedNetwork: Check = (value) =>
   /^(host|instance:[a-zA-Z\d-]{1,63})$/.test(value) ? undefined : `Invalid value ${quote(value)}: use "host" or "instance:NAME"`;
 
 export const OCI_NETWORK_RULES: KeyRules = {
+  'oci.dns.names': safe(optional(atMost(16_384, listOf(otherName)))),
   'oci.dns.options': safe(optional(atMost(512, listOf(resolverOption)))),
   'oci.dns.resolver': safe(optional(isBool)),
   'oci.hostname': safe(optional(atMost(64, hostname))),

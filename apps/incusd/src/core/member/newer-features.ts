@@ -218,6 +218,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [deviceOption('proxy', 'connect.source'), 24],
   [deviceOption('nic', 'dns.aliases'), 24],
   ...Object.keys(OCI_NETWORK_RULES).map((name) => [keysBelow(name), 24] as const),
+  [keysBelow('oci.dns.names'), 25],
   [newerDisks, 22],
   [cephfsDisks, 23],
   [automaticShift, 24],

@@ -14,7 +14,7 @@ export function dhcpCommand(sidecarPath: string, files: ApplicationFiles, { name
   const options = [
     ...[`--hosts=${files.hosts}`, `--template=${files.hostsTemplate}`, `--options=${listItems(config['oci.dns.options']).join(' ')}`],
     `--mesh=${nics.flatMap((nic) => (nic.mesh === undefined ? [] : [nic.name])).join(' ')}`,
-    ...(isTrue(config['oci.dns.resolver']) ? ['--resolver'] : []),
+    ...(isTrue(config['oci.dns.resolver']) ? ['--resolver', `--names=${listItems(config['oci.dns.names']).join(' ')}`] : []),
   ];
   return [sidecarPath, 'dhcp', ...options, files.dhcpRecord, files.dhcpLog, files.order, files.resolvConf, name, ...dns, ...interfaces];
 }

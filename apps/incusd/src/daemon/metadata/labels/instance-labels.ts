@@ -64,6 +64,7 @@ export const INSTANCE_LABELS: Labels = {
   'oci.command': 'Command',
   'oci.cwd': 'Working directory',
   'oci.dns.domain': 'DNS domain',
+  'oci.dns.names': 'Other names of instances',
   'oci.dns.nameservers': 'DNS servers',
   'oci.dns.options': 'DNS options',
   'oci.dns.resolver': 'Own DNS resolver',
