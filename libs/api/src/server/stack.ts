@@ -14,6 +14,8 @@ export const STACK_SET_PREFIX = 'compose.';
 export const SERVICE_KEY = 'user.compose.service';
 /** Whether a change gives the service a fresh root disk. The server sets it on new services. */
 export const RECREATE_KEY = 'user.compose.recreate';
+/** The name that Docker would give a network, by which other files name it as external. */
+export const NETWORK_NAME_KEY = 'user.compose.network';
 
 export interface StackService {
   readonly name: string;

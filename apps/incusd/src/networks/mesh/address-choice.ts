@@ -6,6 +6,7 @@ import type { View } from '@incus/db/store/store.js';
 import { contains, eui64Address, formatIp, type IpAddress, nthAddress, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { type BridgeSettings, bridgeSettings, type FamilySettings } from '@incus/drivers/network/config/bridge-settings.js';
 import { type IpRange, parseRange } from '@incus/drivers/network/config/network-rules.js';
+import { NETWORK_NAME_KEY } from '@incus/api/server/stack.js';
 import { targetsByListener } from './listener-targets.js';
 
 export type Field = 'ipv4' | 'ipv6';
@@ -76,10 +77,17 @@ export class AddressChoice {
   /** Members take the highest addresses, which users seldom want for their instances. */
   forMember({ hwaddr, former }: Wish): string | null {
     if (this.family === undefined) return null;
-    const kept = this.fixed(former ?? '');
-    if (kept !== undefined && this.isFreeFor(hwaddr, kept)) return kept;
-    const { start, end } = this.whole(this.family);
-    return this.firstFree(downwards(end, start));
+    const whole = this.whole(this.family);
+    // The ranges of a stack's network leave out the static addresses of its services.
+    const preferred = NETWORK_NAME_KEY in this.mesh.config ? this.ranges(this.family).toReversed() : [];
+    const had = this.fixed(former ?? '');
+    const kept = had !== undefined && this.isFreeFor(hwaddr, had) ? had : undefined;
+    if (kept !== undefined && (!this.isLeased || this.offers(hwaddr, kept))) return kept;
+    for (const { start, end } of preferred) {
+      const free = this.firstFree(downwards(end < whole.end ? end : whole.end, start));
+      if (free !== null) return free;
+    }
+    return kept ?? this.firstFree(downwards(whole.end, whole.start));
   }
 
   private get isLeased(): boolean {

@@ -38,6 +38,14 @@ test('a member gets the highest addresses, and a NIC gets its addresses with its
   expect(leases.filter(({ hostname }) => hostname === 'c1').map(({ address }) => address)).toEqual([portOf(1)?.ipv4, portOf(1)?.ipv6]);
 });
 
+test("on a stack's network, a member leaves the addresses outside the ranges to the services", async () => {
+  const addresses = (): unknown => slice.store.readNow((view) => listMemberPorts(view, networkId())).map(({ ipv4 }) => ipv4);
+  await create({ 'user.compose.network': 'mail_default', 'ipv4.dhcp.ranges': '10.9.0.2-10.9.0.253' });
+  expect(addresses()).toEqual(['10.9.0.253']);
+  await slice.ok('PATCH', '/1.0/networks/net0', { config: { 'ipv4.dhcp.ranges': '10.9.0.2-10.9.0.252' } });
+  expect(addresses()).toEqual(['10.9.0.252']);
+});
+
 test('a port keeps its IPv4 address through a rename and a new MAC address, and goes with its NIC', async () => {
   await create();
   await add(1);

@@ -1,14 +1,11 @@
 import { APPLY_KEYS, type ApplyObject, bareObject } from '@incus/api/server/apply.js';
-import { stackNetworkName } from '@incus/api/server/stack.js';
+import { NETWORK_NAME_KEY, stackNetworkName } from '@incus/api/server/stack.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { YamlValue } from '../yaml-value.js';
 import { given, oneOf, prefixed, requireKnownKeys } from './known-keys.js';
 import { type KnownNetwork, servicesOf, type Stack } from './stack.js';
 import { subnetKeys } from './subnets.js';
-
-/** The name that Docker would give a network, by which other files name it as external. */
-const NAME_KEY = 'user.compose.network';
 
 const OPTION = 'com.docker.network';
 const [MTU, MASQUERADE, ICC] = [`${OPTION}.driver.mtu`, `${OPTION}.bridge.enable_ip_masquerade`, `${OPTION}.bridge.enable_icc`];
@@ -29,7 +26,7 @@ export function attachmentsOf(service: YamlValue): ReadonlyMap<string, YamlValue
 /** Projects can share their networks, so only those of this project's stacks are found by their names in Docker. */
 const existing = ({ server }: Stack, name: string): KnownNetwork | undefined =>
   server.networks.find((one) => one.name === name) ??
-  server.networks.find(({ config }) => config[NAME_KEY] === name && config[APPLY_KEYS.set]?.startsWith(`${server.project}/`));
+  server.networks.find(({ config }) => config[NETWORK_NAME_KEY] === name && config[APPLY_KEYS.set]?.startsWith(`${server.project}/`));
 
 function configOf(stack: Stack, key: string, value: YamlValue): ConfigMap {
   const options = value.get('driver_opts');
@@ -89,7 +86,7 @@ export function networkOf(stack: Stack, key: string): StackNetwork | undefined {
       : value.fail(`the stack cannot have networks of its own. ${stack.layout.reason}`);
   const config = {
     ...configOf(stack, key, value),
-    [NAME_KEY]: written || `${stack.name}_${key}`,
+    [NETWORK_NAME_KEY]: written || `${stack.name}_${key}`,
     ...value.get('x-incus').get('config').textMap(),
   };
   const description = `Network ${key} of stack ${stack.name}`;

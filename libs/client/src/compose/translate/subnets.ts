@@ -66,6 +66,9 @@ export function subnetKeys(ipam: YamlValue, family: 4 | 6, statics: readonly Yam
   const [subnet, range] = [subnetOf(entry.get('subnet')), entry.get('ip_range')];
   const gateway = entry.get('gateway').isGiven ? addressIn(subnet, entry.get('gateway')) : subnet.first + 1n;
   const taken = [...statics, ...entry.get('aux_addresses').entries().values()].map((value) => addressIn(subnet, value));
+  for (const [at, value] of statics.entries()) {
+    if (taken[at] === gateway) value.fail('the gateway has this address. Choose a different one, or set "gateway" under "ipam.config"');
+  }
   const isDivided = taken.length > 0 || range.isGiven;
   return given({
     [`ipv${family}.address`]: `${addressText(gateway, family)}/${subnet.prefixLength}`,
