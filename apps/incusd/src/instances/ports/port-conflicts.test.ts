@@ -15,8 +15,12 @@ const [OLD, NEW] = [publisher('old', 'tcp:0.0.0.0:80'), publisher('new', 'tcp:12
 const conflicts = (facts: Partial<PortFacts<Publisher>> = {}): PortConflicts<Publisher> =>
   new PortConflicts({
     ...{ instancesOf: () => [OLD], hostPorts: async () => [bound('::', 80)], isRunning: async () => true },
-    ...{ isPruned: () => false, mayFollow: () => false, isVisible: () => true, ...facts },
+    ...{ isPruned: () => false, mayFollow: () => false, isDescribed: () => true, isVisible: () => true, ...facts },
   });
+
+test('the port of a service that was renamed in the file needs pruning', async () => {
+  await expect(conflicts({ mayFollow: () => true, isDescribed: () => false }).require(NEW, true)).rejects.toThrow('Add --prune');
+});
 
 test('a running instance blocks its port, and is named only to a caller who may see it', async () => {
   await expect(conflicts().require(NEW, true)).rejects.toThrow('Port 80/tcp of device "port" is published by instance "old"');

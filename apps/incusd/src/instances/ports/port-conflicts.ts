@@ -24,6 +24,8 @@ export interface PortFacts<Instance extends Publisher> {
   isPruned(instance: Instance): boolean;
   /** Whether the plan for `planned` may still come to `other`. */
   mayFollow(planned: Instance, other: Instance): boolean;
+  /** Whether the files still have it. */
+  isDescribed(instance: Instance): boolean;
   /** Whether the caller may see it. */
   isVisible(instance: Instance): boolean;
 }
@@ -87,6 +89,8 @@ export class PortConflicts<Instance extends Publisher> {
   private judge(instance: Instance, holder: Instance, device: string, port: string): string[] {
     if (this.planned.has(keyOf(holder)) || this.facts.isPruned(holder)) return [];
     if (!this.facts.mayFollow(instance, holder) || !this.facts.isVisible(holder)) throw this.takenBy(holder, port);
+    if (!this.facts.isDescribed(holder))
+      throw conflict(`${port} is published by instance ${quote(holder.name)}, which the files no longer have. Add --prune, or stop it`);
     this.awaited.set(keyOf(holder), [...this.awaitedFrom(holder), device]);
     return [`${port} is free only when instance ${quote(holder.name)} has given it up`];
   }

@@ -170,6 +170,10 @@ export class ApplyPlanner {
     if (hasMoved && scene.may('PUT', wanted)) scene.marking.push(markStep(found.url ?? url, [mark]));
     if (wanted.exclusive && !isOwn && !hasMoved)
       throw invalid('It exists already, and this set did not create it. Rename one of them, or use a different project');
+    if (scene.facts.isStack && wanted.kind === 'volume' && !isOwn && !hasMoved) {
+      scene.note(wanted, 'It exists already, and is used as it is. Mark it as external');
+      return undefined;
+    }
     claim(scene, wanted, found, mark);
     const recorded = scene.facts.isPartial ? presumedWritten(found, false) : written && (written[url] ?? presumedWritten(found, isOwn));
     const own = recorded && ownsAdditions ? writtenByEither(recorded, presumedWritten(found, true)) : recorded;

@@ -61,22 +61,14 @@ function fileModel(source: YamlSource, { directory, variables }: Scope): YamlVal
 const withField = (map: YamlValue, name: string, value: YamlValue | undefined): YamlValue =>
   map.withFields({ ...Object.fromEntries(map.entries()), [name]: value });
 
-/** Tells whether two definitions are the same. */
-const contentOf = (value: YamlValue): unknown =>
-  value.kind === 'map'
-    ? [...value.entries()].map(([name, inner]) => JSON.stringify([name, contentOf(inner)])).sort()
-    : value.kind === 'list'
-      ? value.items().map(contentOf)
-      : value.text();
-
 class Loader {
   constructor(private readonly files: ComposeFiles) {}
 
   model(sources: readonly YamlSource[], scope: Scope): YamlValue {
     const models = sources.map((source) => {
-      const root = fileModel(source, scope);
+      const root = this.withIncluded(fileModel(source, scope), scope);
       const services = root.get('services').map((_, name) => this.extended(root, name, scope, []));
-      return this.withIncluded(withField(root, 'services', services), scope);
+      return withField(root, 'services', services);
     });
     return finished(models.reduce((base, over) => merged(base, over)));
   }
@@ -102,18 +94,15 @@ class Loader {
     return merged(this.extended(baseRoot, baseName, scope, [...chain, step]), withField(service, 'extends', undefined), 'services/*');
   }
 
+  /** The including file overrides what it includes. */
   private withIncluded(root: YamlValue, scope: Scope): YamlValue {
     let result = withField(root, 'include', undefined);
     for (const entry of root.get('include').items()) {
       const included = this.included(entry, scope);
       for (const kind of RESOURCES) {
         const [own, added] = [result.get(kind), included.get(kind).entries()];
-        for (const [name, value] of own.entries()) {
-          const other = added.get(name);
-          if (other !== undefined && JSON.stringify(contentOf(other)) !== JSON.stringify(contentOf(value)))
-            value.fail(`the included ${other.place} defines this name too. Rename one, or change it in an override file`);
-        }
-        result = withField(result, kind, own.with(new Map([...added, ...own.entries()])));
+        const overridden = own.map((value, name) => (added.has(name) ? merged(added.get(name)!, value, `${kind}/${name}`) : value));
+        result = withField(result, kind, own.with(new Map([...added, ...overridden.entries()])));
       }
     }
     return result;

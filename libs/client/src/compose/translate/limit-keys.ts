@@ -1,7 +1,8 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { YamlValue } from '../yaml-value.js';
 import { bytesOf, given, isSet, numberOf, prefixed, requireKnownKeys, sizeOf, sizeText } from './known-keys.js';
-import { GPU_ADVICE, RESERVATION_ADVICE } from './service-keys.js';
+import { GPU_ADVICE } from './service-keys.js';
+import type { Stack } from './stack.js';
 
 const DEFAULT_SHARES = 1024;
 const DEFAULT_PERIOD_US = 100_000;
@@ -32,13 +33,15 @@ function ulimitOf(value: YamlValue): YamlValue {
   return value.with(`${limit(value.get('soft'))}:${limit(value.get('hard'))}`);
 }
 
-export function limitKeys(service: YamlValue): ConfigMap {
+export function limitKeys(service: YamlValue, { files }: Stack): ConfigMap {
   const resources = service.get('deploy').get('resources');
   const limits = resources.get('limits');
   requireKnownKeys(resources, ['limits', 'reservations']);
   requireKnownKeys(limits, ['cpus', 'memory', 'pids']);
   // Only Swarm reserves CPUs.
-  requireKnownKeys(resources.get('reservations'), ['cpus'], { devices: GPU_ADVICE, memory: RESERVATION_ADVICE });
+  requireKnownKeys(resources.get('reservations'), ['cpus', 'memory'], { devices: GPU_ADVICE });
+  for (const reserved of [service.get('mem_reservation'), resources.get('reservations').get('memory')])
+    if (sizeOf(reserved) !== '') files.warn(reserved.problem('no memory is reserved. Limit the memory of the other services instead'));
   const either = (ofDeploy: string, own: string): YamlValue => (isSet(limits.get(ofDeploy)) ? limits.get(ofDeploy) : service.get(own));
   const memory = either('memory', 'mem_limit');
   return {

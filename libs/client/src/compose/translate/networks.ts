@@ -9,6 +9,7 @@ import { subnetKeys } from './subnets.js';
 
 const OPTION = 'com.docker.network';
 const [MTU, MASQUERADE, ICC] = [`${OPTION}.driver.mtu`, `${OPTION}.bridge.enable_ip_masquerade`, `${OPTION}.bridge.enable_icc`];
+const IPV6 = `${OPTION}.enable_ipv6`;
 const CREATE_ADVICE = 'Create the network with "incus network create", and mark it as external';
 
 export interface StackNetwork extends KnownNetwork {
@@ -31,7 +32,7 @@ const existing = ({ server }: Stack, name: string): KnownNetwork | undefined =>
 function configOf(stack: Stack, key: string, value: YamlValue): ConfigMap {
   const options = value.get('driver_opts');
   oneOf(value.get('driver'), ['bridge', 'overlay'], CREATE_ADVICE);
-  requireKnownKeys(options, [MTU, MASQUERADE, ICC], { [`${OPTION}.bridge.name`]: CREATE_ADVICE });
+  requireKnownKeys(options, [MTU, MASQUERADE, ICC, IPV6], { [`${OPTION}.bridge.name`]: CREATE_ADVICE });
   requireKnownKeys(value.get('x-incus'), ['config']);
   if (!options.get(ICC).flag(true)) options.get(ICC).fail('not supported. Set security.acls below x-incus.config of the network');
   const isInternal = value.get('internal').flag();
@@ -39,7 +40,7 @@ function configOf(stack: Stack, key: string, value: YamlValue): ConfigMap {
     const statics = [...servicesOf(stack).values()]
       .map((service) => service.get('networks').get(key).get(`ipv${family}_address`))
       .filter((one) => one.text() !== '');
-    if (!value.get(`enable_ipv${family}`).flag(family === 4))
+    if (!value.get(`enable_ipv${family}`).flag(family === 4 || options.get(IPV6).flag()))
       return statics[0]?.fail(`it needs "enable_ipv${family}: true" on the network`) ?? { [`ipv${family}.address`]: 'none' };
     return given({
       ...subnetKeys(value.get('ipam'), family, statics),

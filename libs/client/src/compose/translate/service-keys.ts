@@ -8,7 +8,8 @@ const words = (text: string): string[] => text.trim().split(/\s+/);
 const TRANSLATED = words(`
   image build container_name depends_on profiles ports volumes volumes_from tmpfs devices networks network_mode links mac_address
   command entrypoint working_dir user environment labels healthcheck restart stop_grace_period privileged sysctls ulimits dns dns_search
-  deploy scale cpus cpuset cpu_shares cpu_quota cpu_period mem_limit memswap_limit pids_limit oom_score_adj platform init tty stdin_open`);
+  deploy scale cpus cpuset cpu_shares cpu_quota cpu_period mem_limit memswap_limit pids_limit oom_score_adj platform init tty stdin_open
+  mem_reservation`);
 
 /** These need the keys that came with stacks. */
 const NEWER = words(`
@@ -34,12 +35,11 @@ export const SERVICE_KEYS: readonly string[] = [...TRANSLATED, ...WITHOUT_EFFECT
 export const SOCKET_ADVICE =
   'This server runs no Docker daemon. Remove it and configure the service without Docker, or run Docker in a system container';
 export const GPU_ADVICE = 'Add a device of type gpu below x-incus.devices, and for NVIDIA set nvidia.runtime=true below x-incus.config';
-export const RESERVATION_ADVICE = 'Memory cannot be reserved. Remove it, and limit the memory of the other services';
 const HOOK_ADVICE = 'Run it in the entrypoint, or in a service that others wait for with service_completed_successfully';
 const HOST_ADVICE = 'Each container has its own namespaces. Remove it, or run the program on the host';
 
 const ADVICE: Readonly<Record<string, string>> = {
-  ...{ use_api_socket: SOCKET_ADVICE, gpus: GPU_ADVICE, runtime: GPU_ADVICE, mem_reservation: RESERVATION_ADVICE },
+  ...{ use_api_socket: SOCKET_ADVICE, gpus: GPU_ADVICE, runtime: GPU_ADVICE },
   ...{ pre_start: HOOK_ADVICE, post_start: HOOK_ADVICE, pre_stop: 'Handle the stop signal in the entrypoint' },
   ...{ ipc: HOST_ADVICE, pid: HOST_ADVICE, uts: HOST_ADVICE, cgroup: HOST_ADVICE },
   userns_mode: 'Remove it: mounts show the owners that the host has. For the root user of the host, set "privileged"',

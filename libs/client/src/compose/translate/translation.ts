@@ -115,7 +115,7 @@ export class Translation {
       ...this.attempt(() => processKeys(service, stack)),
       ...this.attempt(() => initKeys(key, service, stack)),
       ...this.attempt(() => securityKeys(service, stack)),
-      ...this.attempt(() => limitKeys(service)),
+      ...this.attempt(() => limitKeys(service, stack)),
       ...connection?.config,
       ...given({
         'oci.files': filesText,

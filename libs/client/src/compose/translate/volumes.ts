@@ -49,5 +49,8 @@ export function volumeOf(stack: Stack, key: string, value: YamlValue): StackVolu
   if ((hasOptions || !['', 'local'].includes(value.get('driver').text())) && !isMounted(stack, key)) return undefined;
   oneOf(value.get('driver'), ['local'], `Choose a pool with x-incus.pool. Or: ${MOUNT_ADVICE}`);
   if (hasOptions) return { directory: boundDirectory(options) };
-  return { object: volumeObject(stack, value.get('name').text() || (isExternal ? key : `${stack.name}_${key}`), value), isExternal };
+  const name = value.get('name').text();
+  const object = volumeObject(stack, name || (isExternal ? key : `${stack.name}_${key}`), value);
+  // As in Docker, a volume of a fixed name may exist already. Release 0.3.0 would change its settings.
+  return { object: { ...object, exclusive: name === '' || stack.layout.data === undefined }, isExternal };
 }

@@ -220,7 +220,11 @@ describe('loading', () => {
       image: 'inner-outer',
       devices: { 'disk-d': { source: join(directory, 'db/d') } },
     });
-    await expect(translated('include: [db/db.yaml]\nservices: { db: { image: mine } }')).rejects.toThrow(/db.yaml:2 defines this name too/);
+    const overridden = { image: 'mine', devices: { 'disk-d': { source: join(directory, 'db/d') } } };
+    expect(await translated('include: [db/db.yaml]\nservices: { db: { image: mine }, twin: { extends: db } }')).toMatchObject({
+      'app-db': overridden,
+      'app-twin': overridden,
+    });
     await expect(translated('include: [compose.yaml]')).rejects.toThrow(/includes itself/);
   });
 

@@ -71,6 +71,8 @@ export class PlannedPorts {
         isPruned: (instance) => scene.pruned.get(markOf(instance))?.name === instance.name,
         mayFollow: (planned, other) =>
           planned.project === other.project && markOf(other) !== '' && setOf(markOf(planned)) === setOf(markOf(other)),
+        isDescribed: ({ project, name }) =>
+          scene.facts.objects.some((one) => one.kind === 'instance' && one.project === project && one.name === name),
         isVisible: ({ project, name }) => scene.may('GET', { ...object, project, name }),
       });
     this.conflicts.set(scene, conflicts);
