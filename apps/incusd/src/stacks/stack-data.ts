@@ -1,4 +1,4 @@
-import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
+import { allowedDiskParent, blocks, isRestrictedProject, restriction } from '@incus/api/projects/project-restrictions.js';
 import { PATH_VOLUME_KEYS, type PathVolume, type StackData } from '@incus/api/server/stack-data.js';
 import { findAppliedSet } from '@incus/db/repositories/projects/applied-sets.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
@@ -17,8 +17,13 @@ export function stackDataOf(view: View, caller: Caller, set: string, services: r
   const names = services.map(({ instance }) => serviceNameOf(instance));
   const written = mayHandleFiles(view, caller, set) ? findAppliedSet(view, project, set)?.written : undefined;
   const remembered = Object.values(written ?? {}).flatMap(({ protection }) => protection?.disks ?? []);
+  const { config } = getProject(view, project);
+  const restricted = isRestrictedProject(config);
+  const hasHostPaths = restriction(config, 'restricted.devices.disk') === 'allow';
   return {
-    restricted: isRestrictedProject(getProject(view, project).config),
+    restricted,
+    blocks_low_level: blocks(config, 'restricted.containers.lowlevel'),
+    blocks_time_zone: restricted && (!hasHostPaths || allowedDiskParent(config, '/etc/localtime') === undefined),
     disks: [
       ...services.flatMap(({ instance }) => disksOfService(instance)),
       ...remembered.filter(({ service }) => !names.includes(service)),

@@ -29,6 +29,7 @@ import { mayHandleFiles } from '../projects/sets/file-rights.js';
 import { rollbackPointOf, stackIdOf } from './stack-ref.js';
 import { type Peers, PeersOf } from '../core/member/peers.js';
 import { stackDataOf } from './stack-data.js';
+import { sharedNetworkOf } from './shared-network.js';
 
 type States = (service: Service) => Promise<InstanceState | undefined>;
 
@@ -75,7 +76,9 @@ export class StacksService {
         exists: objects.some((one) => mayRequest(view, caller, 'GET', one)),
         ...(hasProcessKeys ? { earlier_services: earlier } : {}),
       };
-      return hasData ? { ...layout, data: stackDataOf(view, caller, STACK_SET_PREFIX + name, services) } : layout;
+      if (!hasData) return layout;
+      const data = stackDataOf(view, caller, STACK_SET_PREFIX + name, services);
+      return { ...layout, data, shared_network: layout.own_networks ? undefined : sharedNetworkOf(view, caller, services) };
     });
   }
 

@@ -2,6 +2,8 @@
 
 export const STACK_DATA_EXTENSION = 'x_stack_data';
 
+export const isTimeZonePath = (path: string): boolean => /^\/(etc\/(localtime|timezone)|usr\/share\/zoneinfo[\w+/-]*)$/.test(path);
+
 /** The keys of a volume that stands for a relative path. */
 export const PATH_VOLUME_KEYS = {
   /** Such as `./data`. */
@@ -37,6 +39,10 @@ export interface PathVolume {
 export interface StackData {
   /** The project is restricted. */
   readonly restricted: boolean;
+  /** It forbids the low-level keys of containers. */
+  readonly blocks_low_level?: boolean;
+  /** It cannot mount `/etc/localtime` of the server. */
+  readonly blocks_time_zone?: boolean;
   /** Also those that the services had when the stack went down. */
   readonly disks: readonly StackDisk[];
   readonly volumes: readonly PathVolume[];

@@ -14,6 +14,10 @@ export const STACK_SET_PREFIX = 'compose.';
 export const SERVICE_KEY = 'user.compose.service';
 /** Whether a change gives the service a fresh root disk. The server sets it on new services. */
 export const RECREATE_KEY = 'user.compose.recreate';
+/** Seconds that a service has to stop, where `boot.host_shutdown_timeout` is forbidden. It delays no shutdown of the host. */
+export const GRACE_KEY = 'user.compose.stop_grace_period';
+/** Marks the services of a stack whose layout has `shared_network`. */
+export const SHARED_NETWORK_KEY = 'user.compose.shared_network';
 /** The name that Docker would give a network, by which other files name it as external. */
 export const NETWORK_NAME_KEY = 'user.compose.network';
 
@@ -87,6 +91,15 @@ export interface StackLayout {
   readonly exists?: boolean;
   /** With the extension `x_stack_data`. */
   readonly data?: StackData;
+  /** Without `own_networks`: a service whose name is taken becomes `STACK-SERVICE`, and is found through `oci.dns.names`. */
+  readonly shared_network?: SharedNetwork | undefined;
+}
+
+export interface SharedNetwork {
+  /** Those that the stack has, by their services. */
+  readonly instances: ConfigMap;
+  /** The instances of all stacks of the project. */
+  readonly taken: readonly string[];
 }
 
 /** At most 15 characters, since it names an interface. Projects that share their networks get different names. */

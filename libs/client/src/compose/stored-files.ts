@@ -1,4 +1,5 @@
 import type { StackFile, StackSource } from '@incus/api/server/stack-source.js';
+import { isTimeZonePath } from '@incus/api/server/stack-data.js';
 import type { ComposeFiles, FileFacts } from './load/files.js';
 import { base64Of } from './translate/sent-files.js';
 
@@ -51,7 +52,7 @@ export class StoredFiles implements ComposeFiles {
 
   stat(path: string): FileFacts | undefined {
     const file = this.find(path);
-    if (file === undefined && !path.endsWith('/.env')) this.missing.add(path);
+    if (file === undefined && !path.endsWith('/.env') && !isTimeZonePath(path)) this.missing.add(path);
     return file && { ...file, size: bytesOf(file).length };
   }
 

@@ -37,6 +37,7 @@ import { refuseEmptyTwin, type StackVolume, volumesOfStack } from '../../project
 import { createProtected, noteAdditions } from './core/manual-settings.js';
 import { updateScope } from './updates/update-scope.js';
 import { withFormerRoots } from './updates/former-roots.js';
+import { DefaultLimits } from './core/default-limits.js';
 
 /** Other requests are answered after this much planning. */
 const SLICE_MS = 10;
@@ -52,6 +53,7 @@ interface Owner {
   /** It also removes what others have added, except the keys that protect data. */
   readonly ownsAdditions: boolean;
   readonly volumes: readonly StackVolume[];
+  readonly limits: DefaultLimits;
   /** The links of the objects in the files. */
   readonly described: ReadonlySet<string>;
 }
@@ -124,7 +126,7 @@ export class ApplyPlanner {
       const removals = leftOver.map((one): Task => [one, () => this.removal(scene, one, projects)]);
       const volumes = scene.read((view) => volumesOfStack(view, caller.project, post.set));
       const described = new Set(objects.map((one) => objectUrl(one)));
-      const owner = { prefix, written, ownsAdditions, described, volumes };
+      const owner = { prefix, written, ownsAdditions, described, volumes, limits: new DefaultLimits(scene) };
       const others = objects.map((one): Task => [one, () => this.change(scene, one, owner, circles.get(one))]);
       const isFirst = ([{ kind }]: Task): boolean => kind === 'instance' && deleting === 'first';
       const tasks = [...removals.filter(isFirst), ...others, ...removals.filter((one) => !isFirst(one))];
@@ -144,7 +146,7 @@ export class ApplyPlanner {
   private async change(
     scene: Scene,
     wanted: ApplyObject,
-    { prefix, written, ownsAdditions, volumes, described }: Owner,
+    { prefix, written, ownsAdditions, volumes, described, limits }: Owner,
     circle: string | undefined,
   ): Promise<ApplyChange | undefined> {
     if (circle !== undefined) throw invalid(circle);
@@ -162,7 +164,7 @@ export class ApplyPlanner {
         scene,
         'create',
         wanted,
-        await createProtected(scene, kind, { ...wanted, config }, scene.facts.isStack ? written : undefined),
+        await createProtected(scene, kind, limits.add({ ...wanted, config }, undefined), scene.facts.isStack ? written : undefined),
       );
     }
     const isOwn = found.config[APPLY_KEYS.set] === mark;
@@ -177,8 +179,9 @@ export class ApplyPlanner {
     claim(scene, wanted, found, mark);
     const recorded = scene.facts.isPartial ? presumedWritten(found, false) : written && (written[url] ?? presumedWritten(found, isOwn));
     const own = recorded && ownsAdditions ? writtenByEither(recorded, presumedWritten(found, true)) : recorded;
-    const merged = own === undefined ? wanted : withForeign(wanted, found, own);
-    noteAdditions(scene, found, wanted, merged);
+    const limited = limits.add(wanted, found);
+    const merged = own === undefined ? limited : withForeign(limited, found, own);
+    noteAdditions(scene, found, limited, merged);
     const outcome = await found.update(merged, wanted);
     return outcome && allowed(scene, 'update', wanted, outcome);
   }

@@ -2,6 +2,7 @@ import type { OciFile } from '@incus/api/instances/oci-files.js';
 import type { ApplyObject } from '@incus/api/server/apply.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { isTimeZonePath } from '@incus/api/server/stack-data.js';
 import type { YamlValue } from '../yaml-value.js';
 import { modeOf } from '../load/scalars.js';
 import { volumeOwnerOf } from './dependencies.js';
@@ -15,11 +16,12 @@ import type { VolumeFill } from '../described.js';
 import { homeOf, type PathHome } from './path-homes.js';
 import { DIRECTORY_MODE } from './path-volumes.js';
 import { isRelative } from './relative-paths.js';
+import { timeZoneFile } from './restricted-keys.js';
 
 /** One path in a container: a disk device, or a file that is sent along. */
 export interface Mount {
   readonly disk?: ConfigMap;
-  readonly file?: OciFile;
+  readonly file?: OciFile | undefined;
   /** A volume that the disk needs, and that the file does not declare. */
   readonly volume?: ApplyObject;
   readonly fill?: VolumeFill | undefined;
@@ -61,6 +63,8 @@ function bindOf(value: YamlValue, key: string, source: string, path: string, sta
   if (/(^|\/)(docker|podman)\.sock(\.raw)?$/.test(source) || /^(\/var)?\/run\/docker\.sock$/.test(path))
     value.fail(`Docker's socket ${source} is not supported. ${SOCKET_ADVICE}`);
   const { data } = stack.layout;
+  if (data?.blocks_time_zone && isTimeZonePath(source) && !data.disks.some((disk) => disk.source === source))
+    return { file: timeZoneFile(value, source, path, stack) };
   const home = data !== undefined && isRelative(source) ? homeOf(value, source, stack, data) : plainHomeOf(value, source, stack);
   if (home.kind === 'sent') return { file: sentFile(value, source, path, stack) };
   if (home.kind === 'volume') {

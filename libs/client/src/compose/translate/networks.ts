@@ -56,6 +56,15 @@ function configOf(stack: Stack, key: string, value: YamlValue): ConfigMap {
   };
 }
 
+/** @throws Error for a network whose isolation or addresses the file relies on */
+function replacedByProfile({ layout, files }: Stack, key: string, value: YamlValue): undefined {
+  if (key === 'default' && value.entries().size === 0) return;
+  const hasSettings = value.get('internal').flag() || ['ipam', 'driver_opts', 'x-incus'].some((name) => value.get(name).isGiven);
+  if (layout.shared_network === undefined || hasSettings) value.fail(`the stack cannot have networks of its own. ${layout.reason}`);
+  oneOf(value.get('driver'), ['bridge', 'overlay'], CREATE_ADVICE);
+  files.warn(value.problem(`its services use the network of the default profile, where all others reach them: ${layout.reason}`));
+}
+
 /** @returns Undefined for the network of the default profile. @throws Error */
 export function networkOf(stack: Stack, key: string): StackNetwork | undefined {
   const value = stack.root.get('networks').get(key);
@@ -81,10 +90,7 @@ export function networkOf(stack: Stack, key: string): StackNetwork | undefined {
     stack.files.warn(value.problem(`the network ${quote(written)} exists already, and is used as it is. Mark it as external`));
     return { ...found, object: undefined };
   }
-  if (!stack.layout.own_networks)
-    return key === 'default' && value.entries().size === 0
-      ? undefined
-      : value.fail(`the stack cannot have networks of its own. ${stack.layout.reason}`);
+  if (!stack.layout.own_networks) return replacedByProfile(stack, key, value);
   const config = {
     ...configOf(stack, key, value),
     [NETWORK_NAME_KEY]: written || `${stack.name}_${key}`,

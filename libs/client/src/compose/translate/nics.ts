@@ -44,7 +44,11 @@ function nicsOf(service: YamlValue, stack: Stack, networks: Networks): Nic[] {
       return { network: networks.get(key), options };
     });
   const by = (key: string, a: Nic, b: Nic): number => numberOf(b.options.get(key)) - numberOf(a.options.get(key));
-  return nics.sort((a, b) => Number(isInternal(a)) - Number(isInternal(b)) || by('gw_priority', a, b) || by('priority', a, b));
+  // The network of the default profile can stand for several.
+  const ofProfile = nics.find(({ network }) => network === undefined);
+  return nics
+    .filter((nic) => nic.network !== undefined || nic === ofProfile)
+    .sort((a, b) => Number(isInternal(a)) - Number(isInternal(b)) || by('gw_priority', a, b) || by('priority', a, b));
 }
 
 /** The names beside that of its instance by which other services look for a service. */
@@ -55,6 +59,16 @@ function namesOf(key: string, service: YamlValue, stack: Stack): string[] {
   return names.filter((name) => name !== '' && name !== instanceName(stack, key));
 }
 
+/** On a shared network, the resolver of each service knows the other names of all. */
+function resolverKeys(stack: Stack): ConfigMap {
+  if (stack.layout.shared_network === undefined) return {};
+  const entries = [...servicesOf(stack)].flatMap(([key, service]) => {
+    const aliases = [...attachmentsOf(service).values()].flatMap((options) => options.get('aliases').texts());
+    return [...namesOf(key, service, stack), ...aliases].map((name) => `${name}=${instanceName(stack, key)}`);
+  });
+  return entries.length === 0 ? {} : { 'oci.dns.names': [...new Set(entries)].sort().join(','), 'oci.dns.resolver': 'true' };
+}
+
 function nicDevices(key: string, service: YamlValue, stack: Stack, nics: readonly Nic[]): DevicesMap {
   const names = namesOf(key, service, stack);
   const devices = nics.map((nic, at) => {
@@ -63,7 +77,8 @@ function nicDevices(key: string, service: YamlValue, stack: Stack, nics: readonl
     const base = network === undefined ? inherited : { type: 'nic', network: network.name };
     const type = network?.type ?? typeOf(stack, base);
     const [own, hasAliases] = [options.get('aliases').texts(), type === 'mesh' && stack.server.hasStacks];
-    if (!hasAliases && own.length > 0) options.get('aliases').fail('only a mesh network has aliases. Use one, or remove them');
+    if (!hasAliases && stack.layout.shared_network === undefined && own.length > 0)
+      options.get('aliases').fail('only a mesh network has aliases. Use one, or remove them');
     if (!hasAliases && names.length > 0) warnOfNames(key, service, stack);
     const isRouted = at === 0 && !isInternal(nic);
     const setsRoutes = type === 'mesh' || type === 'bridge' || type === 'ovn';
@@ -83,6 +98,7 @@ function nicDevices(key: string, service: YamlValue, stack: Stack, nics: readonl
 }
 
 function warnOfNames(key: string, service: YamlValue, stack: Stack): void {
+  if (stack.layout.shared_network !== undefined) return;
   const names = [...new Set(namesOf(key, service, stack))].map(quote).join(', ');
   stack.files.warn(
     service.problem(`outside the stack's own networks, other services reach it as ${quote(instanceName(stack, key))}, not as ${names}`),
@@ -147,7 +163,11 @@ export function connectionOf(key: string, service: YamlValue, stack: Stack, netw
     stack.files.warn(service.problem(`it gets no network: the default profile has no NIC, and ${stack.layout.reason}`));
   const isOnMesh = !keepsProfile && (nics[0]?.network?.type ?? typeOf(stack, effective[0])) === 'mesh';
   return {
-    config: { ...nameKeys(service), ...given({ 'oci.dns.resolver': !keepsProfile && stack.server.hasStacks && 'true' }) },
+    config: {
+      ...nameKeys(service),
+      ...given({ 'oci.dns.resolver': !keepsProfile && stack.server.hasStacks && 'true' }),
+      ...(effective.length > 0 && resolverKeys(stack)),
+    },
     devices: { ...(keepsProfile ? {} : masks), ...own, ...portDevices(ports, stack, isOnMesh) },
     bridges: effective.flatMap((nic) => (typeOf(stack, nic) === 'bridge' ? [nic['network']!] : [])),
   };

@@ -2,6 +2,7 @@ import type { Image } from '@incus/api/images/image.js';
 import type { InstanceSource } from '@incus/api/instances/instance.js';
 import { STACKS_EXTENSION, type StackLayout } from '@incus/api/server/stack.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { instanceNameError } from '@incus/api/values/names.js';
 import type { YamlValue } from '../yaml-value.js';
 import type { ComposeFiles } from '../load/files.js';
 import type { Project } from '../load/project.js';
@@ -64,8 +65,13 @@ const NAME_LENGTH_MAX = 63;
 export const shortened = ({ server }: Stack, name: string): string =>
   name.length <= NAME_LENGTH_MAX ? name : `${name.slice(0, NAME_LENGTH_MAX - 7)}-${server.sha256(name).slice(0, 6)}`;
 
-export const instanceName = (stack: Stack, service: string): string =>
-  stack.layout.own_networks ? shortened(stack, `${stack.name}-${service}`.replace(/[^A-Za-z0-9-]/g, '-').replace(/^-+|-+$/g, '')) : service;
+export function instanceName(stack: Stack, service: string): string {
+  const prefixed = shortened(stack, `${stack.name}-${service}`.replace(/[^A-Za-z0-9-]/g, '-').replace(/^-+|-+$/g, ''));
+  const shared = stack.layout.shared_network;
+  if (shared === undefined) return stack.layout.own_networks ? prefixed : service;
+  if (Object.hasOwn(shared.instances, service)) return shared.instances[service]!;
+  return shared.taken.includes(service) || instanceNameError(service) !== undefined ? prefixed : service;
+}
 
 /** The service that Docker would run as a container of this name. */
 export const serviceOfContainer = (stack: Stack, container: string): string | undefined =>

@@ -1,7 +1,7 @@
 import { messageOf } from '@incus/base/fault.js';
 import { ociFilesError } from '@incus/api/instances/oci-files.js';
 import { type ApplyObject, bareObject } from '@incus/api/server/apply.js';
-import { SERVICE_KEY } from '@incus/api/server/stack.js';
+import { SERVICE_KEY, SHARED_NETWORK_KEY } from '@incus/api/server/stack.js';
 import { instanceNameError } from '@incus/api/values/names.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Described, VolumeFill } from '../described.js';
@@ -22,6 +22,7 @@ import { grantedFiles } from './sent-files.js';
 import { isScaledToZero, requireSupportedKeys } from './service-keys.js';
 import { deviceName, instanceName, servicesOf, type Stack } from './stack.js';
 import { type StackVolume, volumeOf } from './volumes.js';
+import { withAllowedKeys } from './restricted-keys.js';
 
 const TOP_KEYS = ['version', 'name', 'services', 'volumes', 'networks', 'secrets', 'configs'];
 
@@ -120,9 +121,9 @@ export class Translation {
       ...given({
         'oci.files': filesText,
         [SERVICE_KEY]: stack.server.hasStacks && key,
+        [SHARED_NETWORK_KEY]: stack.layout.shared_network !== undefined && 'true',
         'backups.volumes': stack.server.hasStacks && 'stack',
       }),
-      ...own.get('config').textMap(),
     };
     const devices = {
       ...connection?.devices,
@@ -135,7 +136,7 @@ export class Translation {
       object: {
         ...bareObject('instance', name),
         ...fixed,
-        config,
+        config: { ...withAllowedKeys(config, service, stack), ...own.get('config').textMap() },
         devices,
         profiles,
         state: this.stateOf(key, service),

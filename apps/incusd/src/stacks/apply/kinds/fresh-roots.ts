@@ -57,7 +57,9 @@ export async function freshRootSource(scene: Scene, images: InstanceImages, vers
 
 function isChangedService({ facts }: Scene, { stored, edited, wanted }: Versions): boolean {
   const isService = facts.isStack && SERVICE_KEY in wanted.config && isApplication(stored.config);
-  return isService && facts.isPartial !== true && restartKeys(stored, edited).length > 0;
+  // These follow from the other services.
+  const keys = restartKeys(stored, edited).filter((key) => key !== 'oci.dns.names' && key !== 'oci.dns.resolver');
+  return isService && facts.isPartial !== true && keys.length > 0;
 }
 
 function reasonToKeep(scene: Scene, { stored, edited, wanted }: Versions): string | undefined {

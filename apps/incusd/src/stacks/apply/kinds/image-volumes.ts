@@ -5,8 +5,7 @@ import { APPLY_KEYS, type ApplyObject, bareObject } from '@incus/api/server/appl
 import { SERVICE_KEY, STACK_SET_PREFIX } from '@incus/api/server/stack.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { getProfileDefinition, profileExists } from '@incus/db/repositories/projects/profiles.repository.js';
-import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { findImage } from '@incus/db/repositories/images/images.repository.js';
 import type { Caller } from '../../../core/access/caller.js';
@@ -18,6 +17,7 @@ import { StoreOf } from '../../../core/store.port.js';
 import { objectUrl } from '../../../projects/sets/object-names.js';
 import { mayRequest } from '../../../projects/sets/request-rights.js';
 import { volumesOfStack } from '../../../projects/sets/moved-volumes.js';
+import { profilesOf } from '../core/object-profiles.js';
 
 export const IMAGE_VOLUME_DEVICE = 'image-volume-';
 
@@ -108,8 +108,5 @@ export class ImageVolumes {
   }
 }
 
-function devicesOfProfiles(view: View, { project, profiles }: ApplyObject): DevicesMap {
-  const home = effectiveProject(view, project, 'profiles');
-  const names = (profiles ?? ['default']).filter((name) => profileExists(view, home, name));
-  return Object.fromEntries(names.flatMap((name) => Object.entries(getProfileDefinition(view, home, name).devices)));
-}
+const devicesOfProfiles = (view: View, wanted: ApplyObject): DevicesMap =>
+  Object.fromEntries(profilesOf(view, wanted).flatMap(({ devices }) => Object.entries(devices)));

@@ -1,5 +1,5 @@
 import { restartPolicyOf } from '@incus/api/instances/restart-policy.js';
-import { SERVICE_KEY } from '@incus/api/server/stack.js';
+import { GRACE_KEY, SERVICE_KEY } from '@incus/api/server/stack.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { ApplyCondition, ApplyName, ApplyObject, ApplyStep } from '@incus/api/server/apply.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
@@ -23,7 +23,8 @@ export const trialStep = (instance: ApplyObject, { seconds = TRIAL_SECONDS, must
 });
 
 export function stopStep(instance: ApplyName, { expandedConfig }: Pick<InstanceRecord, 'expandedConfig'>): ApplyStep {
-  const seconds = Math.max(1, Number(expandedConfig['boot.host_shutdown_timeout'] || STOP_SECONDS));
+  const grace = /^\d{1,5}$/.exec(expandedConfig[GRACE_KEY] ?? '')?.[0];
+  const seconds = Math.max(1, Number(expandedConfig['boot.host_shutdown_timeout'] || grace || STOP_SECONDS));
   return { type: 'stop', url: stateUrl(instance), seconds };
 }
 
