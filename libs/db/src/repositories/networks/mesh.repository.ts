@@ -1,6 +1,7 @@
 /** The ports and tunnel endpoints of mesh networks. SQL instead of TypeORM, because the store's rules are synchronous. */
 import { MESH_NETWORK_TYPE } from '@incus/api/networks/network-types.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { NETWORK_NAME_KEY } from '@incus/api/server/stack.js';
 import type { Tx, View } from '../../store/store.js';
 import { parseConfig } from '../core/config-rows.js';
 
@@ -46,7 +47,7 @@ export const hasMeshes = (view: View): boolean => view.get('SELECT 1 FROM networ
 const MESHES = `SELECT n.id, p.name AS project, n.name,
     (SELECT json_group_object(key, value) FROM (SELECT key, value FROM networks_config WHERE network_id = n.id AND key IN
       ('ipv4.address', 'ipv4.dhcp', 'ipv4.dhcp.ranges', 'ipv6.address', 'ipv6.dhcp', 'ipv6.dhcp.ranges', 'ipv6.dhcp.stateful',
-       'ipv6.ra', 'dns.mode') ORDER BY key)) AS config
+       'ipv6.ra', 'dns.mode', '${NETWORK_NAME_KEY}') ORDER BY key)) AS config
   FROM networks n JOIN projects p ON p.id = n.project_id WHERE n.type = ${MESH_NETWORK_TYPE.code}`;
 
 function meshWhere(view: View, condition: string, ...params: (string | number)[]): MeshRecord | undefined {
