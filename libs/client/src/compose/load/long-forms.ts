@@ -52,8 +52,8 @@ function port(value: YamlValue): YamlValue {
 }
 
 const PROPAGATION = /^r?(private|shared|slave)$/;
-/** `z` and `Z` are for SELinux, the last three for macOS. */
-const MOUNT_OPTIONS = ['ro', 'rw', 'nocopy', 'z', 'Z', 'cached', 'delegated', 'consistent'];
+/** `z` and `Z` are for SELinux, the last three for macOS. Compose ignores `roz` and `rwz`, which Zabbix publishes. */
+const MOUNT_OPTIONS = ['ro', 'rw', 'nocopy', 'z', 'Z', 'roz', 'rwz', 'cached', 'delegated', 'consistent'];
 
 function mount(value: YamlValue): YamlValue {
   // The colon of a Windows drive separates nothing.

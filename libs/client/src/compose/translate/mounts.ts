@@ -15,7 +15,7 @@ import { backupChoice } from './backup-choice.js';
 import type { VolumeFill } from '../described.js';
 import { homeOf, type PathHome } from './path-homes.js';
 import { DIRECTORY_MODE } from './path-volumes.js';
-import { isRelative } from './relative-paths.js';
+import { isOfClient } from './relative-paths.js';
 import { timeZoneFile } from './restricted-keys.js';
 
 /** One path in a container: a disk device, or a file that is sent along. */
@@ -65,7 +65,7 @@ function bindOf(value: YamlValue, key: string, source: string, path: string, sta
   const { data } = stack.layout;
   if (data?.blocks_time_zone && isTimeZonePath(source) && !data.disks.some((disk) => disk.source === source))
     return { file: timeZoneFile(value, source, path, stack) };
-  const home = data !== undefined && isRelative(source) ? homeOf(value, source, stack, data) : plainHomeOf(value, source, stack);
+  const home = data !== undefined && isOfClient(source) ? homeOf(value, source, stack, data) : plainHomeOf(value, source, stack);
   if (home.kind === 'sent') return { file: sentFile(value, source, path, stack) };
   if (home.kind === 'volume') {
     const { volume, fill } = home;

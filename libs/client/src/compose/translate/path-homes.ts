@@ -2,7 +2,7 @@
 import type { PathVolume, StackData } from '@incus/api/server/stack-data.js';
 import type { YamlValue } from '../yaml-value.js';
 import { filledVolume, keptVolume, newVolume, type VolumeHome } from './path-volumes.js';
-import { boundPathOf, contains, localPath, type RelativeRoot, rootOf } from './relative-paths.js';
+import { boundPathOf, contains, isInHome, localPath, type RelativeRoot, rootOf } from './relative-paths.js';
 import { SENT_BYTES_MAX } from './sent-files.js';
 import type { Stack } from './stack.js';
 
@@ -30,11 +30,13 @@ function isSent({ files }: Stack, { local, binds }: RelativeRoot): boolean {
 export function homeOf(value: YamlValue, source: string, stack: Stack, data: StackData): PathHome {
   const { server, files, conversion } = stack;
   const local = localPath(stack, source, value.directory);
-  const root = rootOf(stack, local);
+  const root = rootOf(stack, local, source);
   const below = local.slice(root.local.length);
   const bound = boundPathOf(stack, root);
   // A conversion that has failed, or was rolled back, leaves a volume beside the bind.
-  const volumes = data.volumes.filter((one) => one.filled && (bound === undefined || isUsed(data, one)));
+  const volumes = data.volumes
+    .filter((one) => isInHome(one.path) === isInHome(root.path))
+    .filter((one) => one.filled && (bound === undefined || isUsed(data, one)));
   const kept = volumes.find(({ path }) => contains(localPath(stack, path), root.local));
   if (kept !== undefined) return inVolume(keptVolume(stack, kept), local.slice(localPath(stack, kept.path).length));
   const inner = volumes.find(({ path }) => contains(root.local, localPath(stack, path)));

@@ -15,12 +15,17 @@ export interface Bind {
 /** A relative path that lies in no other one, with the mounts of it and of what is below it. */
 export interface RelativeRoot {
   readonly local: string;
-  /** From the directory of the stack, such as `./data`. */
+  /** From the directory of the stack, such as `./data`, or from `~`. */
   readonly path: string;
   readonly binds: readonly Bind[];
 }
 
 export const isRelative = (source: string): boolean => !/^([/\\~]|[A-Za-z]:[/\\]|$)/.test(source);
+
+/** Such as `~/data`. It is treated as a relative path, but never shares a volume with one. */
+export const isInHome = (source: string): boolean => /^~\/[^/]/.test(source) && !source.split('/').includes('..');
+
+export const isOfClient = (source: string): boolean => isRelative(source) || isInHome(source);
 
 export const contains = (outer: string, inner: string): boolean => `${inner}/`.startsWith(`${outer}/`);
 
@@ -29,7 +34,10 @@ export function localPath(stack: Stack, path: string, directory = stack.director
   return /^(\w:|\\)\\/.test(resolved) ? resolved.replaceAll('\\', '/') : resolved;
 }
 
-function pathFromStack(stack: Stack, local: string): string {
+/** @param source As the file has it, or a path below it. */
+function portablePath(stack: Stack, local: string, source: string): string {
+  const home = localPath(stack, '~');
+  if (isInHome(source) && contains(home, local)) return `~${local.slice(home.length)}`;
   const base = localPath(stack, '.').replace(/\/$/, '').split('/');
   const parts = local.split('/');
   const differing = base.findIndex((part, index) => part !== parts[index]);
@@ -57,10 +65,10 @@ const bindsOf = (stack: Stack): Bind[] =>
       }),
   );
 
-export function rootOf(stack: Stack, mounted: string): RelativeRoot {
-  const binds = bindsOf(stack).filter(({ source }) => isRelative(source));
+export function rootOf(stack: Stack, mounted: string, written: string): RelativeRoot {
+  const binds = bindsOf(stack).filter(({ source }) => (isInHome(written) ? isInHome(source) : isRelative(source)));
   const local = binds.reduce((outermost, bind) => (contains(bind.local, outermost) ? bind.local : outermost), mounted);
-  return { local, path: pathFromStack(stack, local), binds: binds.filter((bind) => contains(local, bind.local)) };
+  return { local, path: portablePath(stack, local, written), binds: binds.filter((bind) => contains(local, bind.local)) };
 }
 
 const hasTarget = ({ value }: Bind, disk: StackDisk): boolean => value.get('target').text().replace(/\/+$/, '') === disk.path;
@@ -69,7 +77,7 @@ const isDiskOf = (bind: Bind, disk: StackDisk): boolean => disk.service === bind
 
 /** The host paths of the stack that no absolute path of the file accounts for. */
 function otherHostDisks(stack: Stack): StackDisk[] {
-  const absolute = bindsOf(stack).filter(({ source }) => !isRelative(source));
+  const absolute = bindsOf(stack).filter(({ source }) => !isOfClient(source));
   return (stack.layout.data?.disks ?? []).filter((disk) => disk.pool === '' && !absolute.some((bind) => isDiskOf(bind, disk)));
 }
 
@@ -77,7 +85,7 @@ function otherHostDisks(stack: Stack): StackDisk[] {
 export function boundPathOf(stack: Stack, root: RelativeRoot): string | undefined {
   const disks = otherHostDisks(stack);
   const found = root.binds.flatMap((bind) => {
-    const end = pathFromStack(stack, bind.local).replace(/^\.\.?(\/\.\.)*(?=\/|$)/, '');
+    const end = portablePath(stack, bind.local, bind.source).replace(/^(~|\.\.?)(\/\.\.)*(?=\/|$)/, '');
     const isRenamed = (disk: StackDisk): boolean => end !== '' && (disk.service === bind.service || hasTarget(bind, disk));
     const depth = bind.local.length - root.local.length;
     return disks

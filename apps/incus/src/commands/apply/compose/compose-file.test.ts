@@ -419,3 +419,43 @@ describe('a relative path', () => {
     await expect(disk('"./app.conf:/a"', having({}, false))).rejects.toThrow(/does not exist/);
   });
 });
+
+test('from a remote client, a directory below ~ becomes a volume, unless the stack has it as a bind', async () => {
+  const diskWith = async (disks: StackData['disks']): Promise<unknown> => {
+    const layoutOf = async () => ({ own_networks: true, reason: '', data: { restricted: false, disks, volumes: [] } });
+    return (await service('volumes: ["~/no-such-data:/data"]', '', { isLocal: false, layoutOf })).devices['disk-data'];
+  };
+  const source = '/home/ann/no-such-data';
+  expect(await diskWith([])).toMatchObject({ pool: 'pool' });
+  expect(await diskWith([{ service: 'web', path: '/data', pool: '', source, backup: '' }])).toMatchObject({ source });
+});
+
+describe('a restricted project without networks', () => {
+  const tenant = (instances: Record<string, string>, taken: string[]): Partial<ComposeServer> => ({
+    layoutOf: async () => ({
+      own_networks: false,
+      reason: 'it has no subnets',
+      shared_network: { instances, taken },
+      data: { restricted: true, blocks_low_level: true, blocks_time_zone: true, disks: [], volumes: [] },
+    }),
+  });
+
+  test('a service whose name is taken gets that of the stack too, and keeps it', async () => {
+    for (const server of [tenant({}, ['web']), tenant({ web: 'app-web' }, ['app-web'])])
+      expect(await service('', '', server)).toMatchObject({ name: 'app-web', config: { 'oci.dns.names': 'web=app-web' } });
+    expect((await service('', '', tenant({ web: 'web' }, ['web']))).name).toBe('web');
+  });
+
+  test('a service gets neither a low-level key nor a host path', async () => {
+    const keys = 'stop_grace_period: 1m, ulimits: { memlock: -1 }, volumes: ["/etc/localtime:/etc/localtime:ro"]';
+    const { config, devices } = await service(keys, '', tenant({}, []));
+    expect(Object.keys(config).filter((key) => /grace|shutdown|memlock/.test(key))).toEqual(['user.compose.stop_grace_period']);
+    expect([devices, warnings.length]).toEqual([{}, 2]);
+  });
+
+  test('an internal network is refused', async () => {
+    await expect(service('networks: [back]', 'networks: { back: { internal: true } }', tenant({}, []))).rejects.toThrow(
+      'it has no subnets',
+    );
+  });
+});
