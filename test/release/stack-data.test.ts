@@ -1,9 +1,8 @@
 /**
  * For each published Compose file: a marker in each writable mount comes back, or the server had named the mount.
- * INCUS_TEST_CORPUS lists directories with `SOURCES.tsv` and `NAME/compose.yaml`, separated by `:`.
- * INCUS_TEST_CORPUS_FILES is a regular expression for the names. `-t` chooses phases.
+ * `fixtures/corpus/files.ts` says how to name the files. `-t` chooses phases.
  */
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
@@ -18,17 +17,12 @@ import { busyboxImage } from '../fixtures/images/images.js';
 import { describeIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 import { quickRepository } from '../fixtures/restic-repository.js';
+import { CORPORA, filesOf } from '../fixtures/corpus/files.js';
 
 jest.setTimeout(3_600_000);
 
-const CORPORA = (process.env['INCUS_TEST_CORPUS'] ?? '').split(':').filter((path) => path !== '');
-const CHOSEN = new RegExp(process.env['INCUS_TEST_CORPUS_FILES'] ?? '');
 const STACKS_PER_CLUSTER = 20;
 
-const filesOf = (corpus: string): string[] =>
-  readdirSync(corpus)
-    .filter((name) => CHOSEN.test(name) && existsSync(join(corpus, name, 'compose.yaml')))
-    .map((name) => join(corpus, name));
 const FILES = CORPORA.flatMap(filesOf);
 
 let image: string;

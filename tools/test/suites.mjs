@@ -196,6 +196,7 @@ export const SUITES = [
     [...INSTANCES, ...NETWORKS, ...CLIENTS, ...daemon('stacks/apply/ stacks/')],
     'stack servers',
   ),
+  slow('release/stack-updates', release('compose-corpus. stack-updates.'), [...INSTANCES, ...NETWORKS, ...CLIENTS, ...daemon('stacks/')]),
   slow(
     'release/reverse-proxy',
     release('reverse-proxy.'),

@@ -171,6 +171,13 @@ describe('a stack', () => {
     expect(await show()).toMatchObject({ status: 'Running', checkpoint: null });
   });
 
+  test('stays as a failed update has left it with no_rollback, until it is rolled back', async () => {
+    const broken = service('extra', { config: { 'security.protection.start': 'true' }, depends_on: ['web'] });
+    expect(await apply({ ...shop('200', broken), no_rollback: true })).toContain('was not rolled back');
+    expect(await releases()).toContain('db 200 Running');
+    expect([await act('rollback'), await releases()]).toEqual(['', ['db 100 Running', 'web 100 Running']]);
+  });
+
   test('is rolled back on request, to the state before its last update only', async () => {
     expect(await act('rollback')).toContain('no update to roll back');
     expect(await apply(shop('200'))).toBe('');
@@ -353,6 +360,17 @@ describe('a tenant', () => {
     );
     expect(authors).toEqual([tenant.certificate.fingerprint, tenant.certificate.fingerprint]);
     expect((await ask('GET', '/1.0/x-stack-layouts/new?project=own')).metadata).toMatchObject({ own_networks: false });
+  });
+
+  test('gets the sizes that its limits require, and keeps them', async () => {
+    await slice.ok('PATCH', '/1.0/projects/own', { config: { restricted: 'true', 'limits.disk': '6GiB', 'limits.memory': '1GiB' } });
+    const sized = { ...post(), objects: [...post().objects, { kind: 'volume', name: 'data', pool: 'pool' }] };
+    expect(await slice.outcome(await ask('POST', '/1.0/x-apply?project=own', sized))).toBe('');
+    expect(await instance('a?project=own')).toMatchObject({
+      config: { 'limits.memory': '256MiB' },
+      devices: { root: { size: '1024MiB' } },
+    });
+    expect((await ask('POST', '/1.0/x-plans/apply?project=own', sized)).metadata).toMatchObject({ changes: [], errors: [] });
   });
 
   test('applies documents that name its project, and takes no lock in that of the request', async () => {

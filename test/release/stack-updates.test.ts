@@ -1,0 +1,156 @@
+/** Updates of stacks in real containers: fresh root disks, waits, and a restricted project. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { execFileSync } from 'node:child_process';
+import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { TestDaemon } from '../fixtures/daemon.js';
+import { OciRegistry } from '../fixtures/oci-registry.js';
+
+jest.setTimeout(300_000);
+
+let registry: OciRegistry;
+let daemon: TestDaemon;
+let project = 'default';
+const stacks = new Set<string>();
+
+const options = () => ({ client: 'ours', env: { ...registry.environment, INCUS_PROJECT: project } }) as const;
+const ok = (line: string, ...more: string[]): string => daemon.ok([...line.split(' '), ...more], options()).trim();
+const sh = (instance: string, script: string): string => ok(`exec ${instance} -- sh -c`, script);
+const service = (keys: string): string => `{ image: 'localhost:${registry.port}/app:1', stop_signal: SIGKILL, ${keys} }`;
+const web = (keys: string): string => `services: { web: ${service(keys)} }`;
+const withValue = (value: number, keys = ''): string => web(`environment: { VALUE: ${value} }, ${keys}`);
+
+function publish(version: string): void {
+  registry.publish('app', '1', { files: { version }, config: { Cmd: ['httpd', '-f', '-h', '/etc'], Volumes: { '/data': {} } } });
+}
+
+/** @returns All that it has printed. */
+function attempt(stack: string, text: string, ...flags: string[]): string {
+  const file = join(daemon.dir, 'compose.yaml');
+  writeFileSync(file, text);
+  stacks.add(stack);
+  const { stdout, stderr } = daemon.incus(['apply', '-f', file, '--set', stack, ...flags], options());
+  return stdout + stderr;
+}
+
+function apply(...args: Parameters<typeof attempt>): string {
+  const said = attempt(...args);
+  expect(said).not.toContain('Error');
+  return said;
+}
+
+const mark = (instance = 'a-web'): string => sh(instance, 'echo root >/mark; echo volume >/data/mark');
+const marks = (instance = 'a-web'): string => sh(instance, 'echo $(cat /mark /data/mark /version)');
+
+beforeAll(async () => {
+  registry = await OciRegistry.start();
+  daemon = await TestDaemon.start({ name: 'stack-updates', environment: registry.environment });
+  publish('one');
+  ok('storage create pool dir');
+  ok('profile device add default root disk path=/ pool=pool');
+});
+
+afterEach(() => {
+  for (const stack of stacks) daemon.incus(['stack', 'down', stack, '--volumes', '--yes'], options());
+  stacks.clear();
+});
+
+afterAll(async () => {
+  await daemon.dispose();
+  await registry.stop();
+});
+
+test('a changed service gets a fresh root disk of the same version, also after its image has expired and its tag has moved', () => {
+  apply('a', withValue(1));
+  mark();
+  expect(apply('a', withValue(2))).toContain('The old one stays in the rollback point');
+  expect(marks()).toBe('volume one');
+  ok('stack rollback a --yes');
+  expect(marks()).toBe('root volume one');
+  ok(`image delete ${ok('config get a-web volatile.base_image')}`);
+  publish('two');
+  apply('a', withValue(3));
+  expect(marks()).toBe('volume one');
+  expect(apply('a', withValue(3))).toMatch(/^No changes.*\n$/);
+  ok('stack update a');
+  expect(marks()).toBe('volume two');
+});
+
+test('a service of an earlier release keeps its root disk until its owner asks for a fresh one', () => {
+  apply('a', withValue(1));
+  ok('config unset a-web user.compose.recreate');
+  mark();
+  expect(apply('a', withValue(1))).toMatch(/^No changes/);
+  expect(apply('a', withValue(2))).toContain('It keeps its root disk');
+  expect(marks()).toMatch(/^root volume/);
+  apply('a', withValue(2), '--force-recreate');
+  expect(marks()).toMatch(/^volume/);
+});
+
+test('a trivial health check hides no command that exits, and a slow one gets its time', () => {
+  const checked = (script: string, check: string): string =>
+    web(`command: [sh, -c, '${script}'], healthcheck: { test: '${check}', interval: 1s, retries: 1 }`);
+  apply('a', checked('sleep 999', 'true'));
+  for (const status of [0, 1]) expect(attempt('a', checked(`sleep 1; exit ${status}`, 'true'))).toContain('The stack is back');
+  const slow = checked('sleep 5; touch /ready; sleep 999', 'test -e /ready');
+  expect(attempt('a', slow, '--no-rollback', '--wait-timeout=1')).toMatch(/not healthy after 1 s.*was not rolled back/s);
+  expect(ok('config get a-web oci.command')).toContain('/ready');
+  ok('stack rollback a --yes');
+  expect(apply('a', slow, '--wait-timeout=60')).toContain('Updated instance a-web');
+});
+
+test('a renamed service takes over its port, an existing volume, and the address of the member', () => {
+  const file = (name: string, last: number): string => `
+services: { ${name}: ${service(`ports: ['127.0.0.1:18090:80'], volumes: ['kept:/data'], networks: { default: { ipv4_address: 10.85.0.${last} } }`)} }
+volumes: { kept: { name: fixed } }
+networks: { default: { ipam: { config: [{ subnet: 10.85.0.0/24 }] } } }`;
+  ok('storage volume create pool fixed');
+  expect(apply('a', file('web', 9))).toContain('It exists already, and is used as it is');
+  mark();
+  expect(attempt('a', file('www', 254))).toMatch(/Nothing was changed.*Add --prune/s);
+  apply('a', file('www', 254), '--prune', '--yes');
+  expect(marks('a-www')).toMatch(/^volume/);
+  for (const address of ['10.85.0.254', '127.0.0.1:18090'])
+    expect(execFileSync('busybox', ['wget', '-Y', 'off', '-qO-', `http://${address}/hostname`], { timeout: 10_000 }).toString()).toBe(
+      'a-www\n',
+    );
+  ok('stack down a --volumes --yes');
+  ok('storage volume delete pool fixed');
+});
+
+describe('a restricted project with limits', () => {
+  beforeAll(() => {
+    ok('network create br0 ipv4.address=10.86.0.1/24');
+    const limits = '-c limits.disk=10GiB -c limits.memory=4GiB';
+    ok(`project create tenant -c restricted=true -c restricted.images.servers=localhost:${registry.port} ${limits}`);
+    project = 'tenant';
+    ok('profile device add default root disk path=/ pool=pool');
+    ok('profile device add default eth0 nic network=br0');
+  });
+
+  afterAll(() => {
+    project = 'default';
+    daemon.ok(['query', '-X', 'DELETE', '/1.0/projects/tenant?force=1']);
+  });
+
+  test('runs one file twice, and each service finds its own neighbour', () => {
+    const keys = "stop_grace_period: 1m, volumes: ['/etc/localtime:/etc/localtime:ro']";
+    const file = `services: { web: ${service(keys)}, db: ${service('container_name: store.internal')} }`;
+    expect(apply('a', file)).toContain('it gets limits.memory=1024MiB');
+    apply('b', file);
+    const neighbours = 'echo $(wget -qO- db/hostname) $(wget -qO- store.internal/hostname)';
+    expect([sh('web', neighbours), sh('b-web', neighbours)]).toEqual(['db db', 'b-db b-db']);
+    ok('stack down a --volumes --yes');
+    expect(apply('b', file, '--exact')).toMatch(/^No changes/);
+  });
+
+  test('has no rollback point, so the loss of a root disk needs consent, and a failure brings it back', () => {
+    apply('a', withValue(1));
+    mark('web');
+    expect(attempt('a', withValue(2))).toContain('confirm that with --yes');
+    expect(attempt('a', withValue(2, "command: ['false']"), '--yes')).toContain('Its former configuration is back');
+    expect(marks('web')).toMatch(/^root volume/);
+    apply('a', withValue(2), '--yes');
+    expect(marks('web')).toMatch(/^volume/);
+  });
+});
