@@ -40,7 +40,7 @@ test('a member gets the highest addresses, and a NIC gets its addresses with its
 
 test("on a stack's network, a member leaves the addresses outside the ranges to the services", async () => {
   const addresses = (): unknown => slice.store.readNow((view) => listMemberPorts(view, networkId())).map(({ ipv4 }) => ipv4);
-  await create({ 'user.compose.network': 'mail_default', 'ipv4.dhcp.ranges': '10.9.0.2-10.9.0.253' });
+  await create({ ...SUBNETS, 'user.compose.network': 'mail_default', 'ipv4.dhcp.ranges': '10.9.0.2-10.9.0.253' });
   expect(addresses()).toEqual(['10.9.0.253']);
   await slice.ok('PATCH', '/1.0/networks/net0', { config: { 'ipv4.dhcp.ranges': '10.9.0.2-10.9.0.252' } });
   expect(addresses()).toEqual(['10.9.0.252']);
