@@ -70,10 +70,11 @@ const environment: Check = (value) => {
 
 export const LOG_SIZE_DEFAULT = '10MiB';
 export const LOG_FILES_DEFAULT = 3;
+export const RESTRICTED_LOG_FILES_MAX = 10;
 
 // The log is on the host's disk, and counts towards no quota.
 const LOG_SIZE = lowLevelUnless((value) => byteSizeError(value) === undefined && parseByteSize(value) <= parseByteSize(LOG_SIZE_DEFAULT));
-const LOG_FILES = lowLevelUnless((value) => Number(value) <= 10);
+const LOG_FILES = lowLevelUnless((value) => Number(value) <= RESTRICTED_LOG_FILES_MAX);
 
 export const OCI_PROCESS_RULES: KeyRules = {
   // It only takes capabilities away.
