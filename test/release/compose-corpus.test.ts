@@ -117,7 +117,7 @@ describeIf(FILES.length > 0 && COMPOSE !== '', 'needs INCUS_TEST_CORPUS and INCU
     const inProject = (project: string): Place => ({ client: incus.client.useProject(project), isLocal: false, on: () => [] });
     const failed = await tryAll('tenant', async (file) => {
       const verdict = await verdictOf(file, inProject('plain'));
-      if (!verdict.includes('cannot have networks of its own')) return verdict;
+      if (!/cannot have networks of its own|Port 53\//.test(verdict)) return verdict;
       return (await verdictOf(file, inProject('granted'))).replace(/^started/, 'started with granted subnets');
     });
     for (const project of ['plain', 'granted']) ok(server, `query -X DELETE /1.0/projects/${project}?force=1`);

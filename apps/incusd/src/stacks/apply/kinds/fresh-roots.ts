@@ -38,7 +38,10 @@ export async function freshRootSource(scene: Scene, images: InstanceImages, vers
   const { stored, wanted } = versions;
   const isForced = scene.facts.recreate.includes(wanted.name);
   if (!isForced && !isChangedService(scene, versions)) return undefined;
-  const keep = (reason: string): undefined => void scene.note(wanted, `It keeps its root disk, because ${reason}`);
+  const keep = (reason: string): undefined => {
+    scene.note(wanted, `It keeps its root disk, because ${reason}`);
+    return undefined;
+  };
   const reason = isForced ? undefined : reasonToKeep(scene, versions);
   if (reason !== undefined) return keep(reason);
   const pulled = scene.facts.pulled?.get(objectUrl(wanted));
