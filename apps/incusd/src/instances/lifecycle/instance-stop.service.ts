@@ -6,7 +6,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { GuestProblems } from '../guest/guest-problems.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
-import { hostShutdownMs, STOP_TIMEOUT_MS } from './power-actions.js';
+import { ownStopMs, STOP_TIMEOUT_MS } from './power-actions.js';
 import { PowerQueue } from './power-queue.js';
 import { StopRecords } from './stop-records.js';
 import { isApplication } from '@incus/api/instances/oci-config.js';
@@ -108,7 +108,7 @@ export class InstanceStopService {
     const limitMs = timeoutMs === 0 ? STOP_TIMEOUT_MS : timeoutMs;
     // Many commands ignore their stop signal as process 1. Unless the caller has chosen a limit, they are killed, as in Docker.
     const killsLate = timeoutMs === 0 && isApplication(instance.expandedConfig) && isFalse(instance.expandedConfig['oci.init']);
-    const ended = this.runtime.untilStopped(id, killsLate ? hostShutdownMs(instance) : limitMs);
+    const ended = this.runtime.untilStopped(id, killsLate ? ownStopMs(instance) : limitMs);
     const requested = this.requestShutdown(instance).catch(async (error: unknown) => {
       if (!(await this.runtime.untilStopped(id, END_REPORT_MS))) throw error;
     });

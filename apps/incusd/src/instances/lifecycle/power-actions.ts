@@ -1,6 +1,7 @@
 import { Fault } from '@incus/base/fault.js';
 import type { InstanceAction, InstanceStatePut } from '@incus/api/instances/instance-state.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { GRACE_KEY } from '@incus/api/server/stack.js';
 import type { Activity } from '../core/instance-runtime.js';
 
 /** The default time for a clean shutdown. */
@@ -37,6 +38,12 @@ export const timeoutMsOf = ({ force, timeout }: InstanceStatePut): number => (fo
 /** The time for a clean shutdown when the host goes down or the instance is moved; 0: none. */
 export const hostShutdownMs = (instance: Pick<InstanceRecord, 'expandedConfig'>): number =>
   Number(instance.expandedConfig['boot.host_shutdown_timeout'] ?? HOST_SHUTDOWN_TIMEOUT_S) * 1000;
+
+/** The same for a stop that only the owner waits for, so a tenant may choose it. */
+export function ownStopMs(instance: Pick<InstanceRecord, 'expandedConfig'>): number {
+  const { 'boot.host_shutdown_timeout': limit, [GRACE_KEY]: grace = '' } = instance.expandedConfig;
+  return !limit && /^\d{1,5}$/.test(grace) ? Number(grace) * 1000 : hostShutdownMs(instance);
+}
 
 /** Whether a forced stop or restart has nothing left to do, because the activity that it cut short had the same result. */
 export const isDoneByKill = (action: InstanceAction, interrupted: Activity | undefined, isRunning: boolean): boolean =>

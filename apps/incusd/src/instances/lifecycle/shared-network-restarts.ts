@@ -9,7 +9,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { isStartProtected } from '../core/security-keys.js';
 import { InstanceRestartService } from './instance-restart.service.js';
 import { InstanceStopService } from './instance-stop.service.js';
-import { hostShutdownMs } from './power-actions.js';
+import { ownStopMs } from './power-actions.js';
 import { PowerQueue } from './power-queue.js';
 
 interface Run {
@@ -97,7 +97,7 @@ export class SharedNetworkRestarts {
       const instance = await this.queue.current(given);
       if (!this.needsRestart(instance, ownerId) || this.runtime.isFrozen(instance.id)) return;
       this.interrupted.add(instance.id);
-      if (this.runtime.isRunning(instance.id)) await this.stops.interruptWithin(instance, hostShutdownMs(instance));
+      if (this.runtime.isRunning(instance.id)) await this.stops.interruptWithin(instance, ownStopMs(instance));
       this.runtime.awaitingOthers.add(instance.id);
       await this.restarts.restartAutomatically(instance);
     });

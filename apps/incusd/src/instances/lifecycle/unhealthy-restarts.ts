@@ -8,7 +8,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { isStartProtected } from '../core/security-keys.js';
 import { HealthMonitor } from '../health-checks/health-monitor.js';
 import { InstanceStopService } from './instance-stop.service.js';
-import { hostShutdownMs } from './power-actions.js';
+import { ownStopMs } from './power-actions.js';
 import { PowerQueue } from './power-queue.js';
 import { RestartBackOff } from './restart-back-off.js';
 import { StartRetries } from './start-retries.js';
@@ -60,7 +60,7 @@ export class UnhealthyRestarts {
       const instance = await this.queue.current(given);
       if (!this.needsRestart(instance)) return;
       try {
-        await this.stops.interruptWithin(instance, hostShutdownMs(instance));
+        await this.stops.interruptWithin(instance, ownStopMs(instance));
         await this.starts.begin(instance);
       } finally {
         this.backOff.note(instance.id, clock.nowMs());

@@ -11,7 +11,7 @@ import { HealthMonitor } from '../health-checks/health-monitor.js';
 import { InstanceOutputs } from '../logs/instance-outputs.js';
 import { InstanceRestartService } from '../lifecycle/instance-restart.service.js';
 import { InstanceStopService, KILL } from '../lifecycle/instance-stop.service.js';
-import { hostShutdownMs } from '../lifecycle/power-actions.js';
+import { ownStopMs } from '../lifecycle/power-actions.js';
 import { PowerMachine } from '../lifecycle/power-machine.js';
 
 const LOOK_MS = 50;
@@ -42,7 +42,7 @@ export class TrialRuns {
 
   /** Also the new version gets a clean shutdown: it may have written to volumes that the old one needs. */
   async stop(instance: InstanceRecord): Promise<void> {
-    if (this.runtime.isRunning(instance.id)) await this.stops.interruptWithin(this.runtime.asRun(instance), hostShutdownMs(instance));
+    if (this.runtime.isRunning(instance.id)) await this.stops.interruptWithin(this.runtime.asRun(instance), ownStopMs(instance));
     await this.machine.untilCleanedUp(instance.id);
   }
 

@@ -1,11 +1,11 @@
 import { restartPolicyOf } from '@incus/api/instances/restart-policy.js';
-import { GRACE_KEY, SERVICE_KEY } from '@incus/api/server/stack.js';
+import { SERVICE_KEY } from '@incus/api/server/stack.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { ApplyCondition, ApplyName, ApplyObject, ApplyStep } from '@incus/api/server/apply.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { objectUrl } from '../../../projects/sets/object-names.js';
+import { ownStopMs } from '../../../instances/lifecycle/power-actions.js';
 
-const STOP_SECONDS = 30;
 /** A program must run this long after a change to count as working. */
 const TRIAL_SECONDS = 3;
 
@@ -23,8 +23,7 @@ export const trialStep = (instance: ApplyObject, { seconds = TRIAL_SECONDS, must
 });
 
 export function stopStep(instance: ApplyName, { expandedConfig }: Pick<InstanceRecord, 'expandedConfig'>): ApplyStep {
-  const grace = /^\d{1,5}$/.exec(expandedConfig[GRACE_KEY] ?? '')?.[0];
-  const seconds = Math.max(1, Number(expandedConfig['boot.host_shutdown_timeout'] || grace || STOP_SECONDS));
+  const seconds = Math.max(1, ownStopMs({ expandedConfig }) / 1000);
   return { type: 'stop', url: stateUrl(instance), seconds };
 }
 
