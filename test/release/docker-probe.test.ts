@@ -1,17 +1,14 @@
 /** Compares what the probe of `test/docker` sees in our services with what it saw in those of Docker. */
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { InstanceOutput } from '@incus/api/instances/instance-output.js';
-import { KNOWN_DIFFERENCES, type KnownDifference } from '../docker/known.js';
-import { type Answers, answersIn, PROBE_DIGEST, PROBE_LAYER, type Recording, RECORDING_PATH, stackFiles } from '../docker/probe.js';
+import { KNOWN_DIFFERENCES } from '../docker/known.js';
+import { type Answers, answersIn, PROBE_DIGEST, PROBE_LAYER, stackFiles } from '../docker/probe.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { OciRegistry } from '../fixtures/oci-registry.js';
 import { until } from '../fixtures/until.js';
-
-type Difference = Readonly<Record<'service' | 'answer' | 'docker' | 'ours', string>>;
-
-const recording = JSON.parse(readFileSync(RECORDING_PATH, 'utf8')) as Recording;
+import { type Difference, differencesOf, explains, recording, unlisted } from '../docker/differences.js';
 
 let registry: OciRegistry;
 let daemon: TestDaemon;
@@ -20,16 +17,6 @@ let differences: Difference[];
 const incus = (...args: string[]): string => daemon.ok(args, { client: 'ours', env: registry.environment, timeoutMs: 150_000 });
 const answersOf = (service: string): Answers =>
   answersIn((JSON.parse(incus('query', `/1.0/instances/probe-${service}/x-output`)) as InstanceOutput).text);
-
-function differencesOf(service: string, docker: Answers): Difference[] {
-  const ours = answersOf(service);
-  return Object.keys({ ...docker, ...ours })
-    .map((answer) => ({ service, answer, docker: docker[answer] ?? 'absent', ours: ours[answer] ?? 'absent' }))
-    .filter((one) => one.docker !== one.ours);
-}
-
-const explains = (known: KnownDifference, { service, answer, ours }: Difference): boolean =>
-  known.answers.includes(answer) && (known.services?.includes(service) ?? true) && known.ours.test(ours);
 
 beforeAll(async () => {
   registry = await OciRegistry.start();
@@ -46,7 +33,7 @@ beforeAll(async () => {
   for (const service of Object.keys(recording.services))
     await until(() => 'ready' in answersOf(service), 30_000, `the probe in ${service}`);
   incus('stack', 'stop', 'probe');
-  differences = Object.entries(recording.services).flatMap(([service, docker]) => differencesOf(service, docker));
+  differences = Object.keys(recording.services).flatMap((service) => differencesOf(service, answersOf(service)));
 });
 
 afterAll(async () => {
@@ -59,8 +46,7 @@ test('the probe has not changed since "node test/docker/record.mjs"', () => {
 });
 
 test('each difference from Docker is listed', () => {
-  const unknown = differences.filter((one) => !KNOWN_DIFFERENCES.some((known) => explains(known, one)));
-  expect(unknown.map(({ service, answer, docker, ours }) => `${service}, ${answer}: ${ours} instead of ${docker}`)).toEqual([]);
+  expect(unlisted(differences)).toEqual([]);
 });
 
 test('each listed difference still exists', () => {
