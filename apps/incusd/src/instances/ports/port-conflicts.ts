@@ -20,6 +20,8 @@ export type Publisher = Pick<InstanceRecord, 'project' | 'name' | 'nodeId' | 'ex
 export interface PortFacts<Instance extends Publisher> {
   instancesOf(nodeId: number): readonly Instance[];
   hostPorts(nodeId: number): Promise<readonly HostPort[]>;
+  /** Whether a managed network has a DHCP server, also one that the plan creates. */
+  servesDhcp(): boolean;
   isRunning(instance: Instance): Promise<boolean>;
   isPruned(instance: Instance): boolean;
   /** Whether the plan for `planned` may still come to `other`. */
@@ -29,6 +31,8 @@ export interface PortFacts<Instance extends Publisher> {
   /** Whether the caller may see it. */
   isVisible(instance: Instance): boolean;
 }
+
+const DHCP_SERVER: HostPort = { protocol: 'udp', address: '0.0.0.0', port: 67, isOwnDns: false, blocksDnsProxy: false };
 
 const keyOf = ({ project, name }: Publisher): string => `${project}/${name}`;
 
@@ -103,6 +107,10 @@ export class PortConflicts<Instance extends Publisher> {
   }
 
   private async requireFreeOnHost(nodeId: number, wanted: PublishedPorts, holders: readonly { ports: PublishedPorts }[]): Promise<void> {
+    if (isBlockedBy(wanted, DHCP_SERVER) && this.facts.servesDhcp())
+      throw conflict(
+        `${portText(wanted, spanOf(DHCP_SERVER))} is in use by the DHCP server of a managed network. Remove the port. To serve DHCP, put the instance on a macvlan network`,
+      );
     const blocking = (await this.hostPorts(nodeId)).filter(
       (bound) => isBlockedBy(wanted, bound) && !holders.some(({ ports }) => isRelayOf(ports, bound)),
     );

@@ -52,6 +52,15 @@ test('instances that depend on each other, or on nothing that exists, are errors
   expect(messages(await plan(instance('a', 'ghost')))).toEqual([expect.stringContaining('depends on instance "ghost"')]);
 });
 
+test('the port of the DHCP server is refused, also if the plan creates the first network', async () => {
+  const port = { type: 'proxy', listen: 'udp:0.0.0.0:67', connect: 'udp:127.0.0.1:67' };
+  const found = await plan(
+    { kind: 'network', name: 'first', type: 'mesh', config: { 'ipv4.address': 'auto', 'ipv6.address': 'none' } },
+    { kind: 'instance', name: 'dhcp', state: 'running', devices: { ...ROOT, port } },
+  );
+  expect(messages(found)).toEqual([expect.stringContaining('is in use by the DHCP server of a managed network')]);
+});
+
 test('an exclusive object does not take over one that the set has not created', async () => {
   expect(messages(await plan({ kind: 'profile', name: 'default', exclusive: true }))).toEqual([
     expect.stringContaining('did not create it'),

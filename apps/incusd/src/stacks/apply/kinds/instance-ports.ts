@@ -8,6 +8,9 @@ import {
   listInstancesOfMember,
 } from '@incus/db/repositories/instances/instances.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isFalse } from '@incus/api/values/go-text.js';
+import { networksWithDns } from '../../../instances/devices/proxy/listen-addresses.js';
 import { HostPorts } from '../../../instances/ports/host-ports.service.js';
 import { PortConflicts } from '../../../instances/ports/port-conflicts.js';
 import { publishedPorts, spanOf, wantsFreePort, withFreePorts } from '../../../instances/devices/proxy/published-ports.js';
@@ -19,6 +22,8 @@ import { NewInstances } from './new-instances.js';
 import { stopStep } from './instance-steps.js';
 
 const markOf = ({ config }: InstanceRecord): string => config[APPLY_KEYS.set] ?? '';
+
+const hasDhcp = (config: ConfigMap): boolean => (config['ipv4.address'] || 'none') !== 'none' && !isFalse(config['ipv4.dhcp']);
 
 /** Plans the published ports of instances. */
 @Injectable()
@@ -67,6 +72,7 @@ export class PlannedPorts {
       new PortConflicts<InstanceRecord>({
         instancesOf: (nodeId) => now((view) => listInstancesOfMember(view, nodeId)),
         hostPorts: (nodeId) => this.hosts.of(nodeId),
+        servesDhcp: () => scene.read(networksWithDns).some(({ config }) => hasDhcp(config)),
         isRunning: (instance) => this.states.isRunning(scene, instance),
         isPruned: (instance) => scene.pruned.get(markOf(instance))?.name === instance.name,
         mayFollow: (planned, other) =>
