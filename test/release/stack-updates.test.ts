@@ -144,6 +144,16 @@ describe('a restricted project with limits', () => {
     expect(apply('b', file, '--exact')).toMatch(/^No changes/);
   });
 
+  test('recreates no service whose migration has failed', () => {
+    const file = (status: number): string => `
+services:
+  job: ${service(`command: [sh, -c, 'exit ${status}']`)}
+  web: ${service(`environment: [V=${status}], depends_on: { job: { condition: service_completed_successfully } }`)}`;
+    apply('a', file(0));
+    expect(attempt('a', file(3), '--yes')).toContain('has ended with status 3');
+    expect(ok('config get web environment.V')).toBe('0');
+  });
+
   test('has no rollback point, so the loss of a root disk needs consent, and a failure brings it back', () => {
     apply('a', withValue(1));
     mark('web');

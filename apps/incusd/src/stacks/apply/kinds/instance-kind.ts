@@ -32,7 +32,7 @@ import { imageChange } from './instance-image-change.js';
 import { InstanceImages } from './instance-images.js';
 import { PlannedPorts } from './instance-ports.js';
 import { InstanceStates } from './instance-states.js';
-import { mayBeJob, startStep, startSteps, stopStep, trialStep } from './instance-steps.js';
+import { dependencySteps, mayBeJob, startStep, startSteps, stopStep, trialStep } from './instance-steps.js';
 import { NewInstances } from './new-instances.js';
 import { isApplication } from '@incus/api/instances/oci-config.js';
 import { EXIT_STATUS_KEY, isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
@@ -130,6 +130,8 @@ export class InstanceKind implements Kind {
       deletes_data: deletesData,
       ...(fresh && { fresh_root: true }),
       steps: [
+        // The rebuild of a running instance starts it too.
+        ...only(fresh !== undefined && staysUp && !isStopped, ...dependencySteps(wanted)),
         ...only(isStopped || (pauses && wanted.state !== ''), stopStep(wanted, stored)),
         ...only(isEdited, editStep(url, before, after)),
         ...(isRebuilt ? rebuildSteps(scene, { stored, edited, wanted }, ownKeys, fresh) : []),

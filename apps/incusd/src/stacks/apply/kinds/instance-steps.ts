@@ -37,9 +37,9 @@ const CONDITIONS: Readonly<Record<ApplyCondition, (instance: ApplyName) => Apply
   completed: (instance) => [completionStep(instance)],
 };
 
-export const startSteps = (instance: ApplyObject): ApplyStep[] => [
-  ...instance.depends_on.flatMap((name) =>
+export const dependencySteps = (instance: ApplyObject): ApplyStep[] =>
+  instance.depends_on.flatMap((name) =>
     CONDITIONS[(Object.hasOwn(instance.waits_for, name) && instance.waits_for[name]) || 'healthy']({ ...instance, name }),
-  ),
-  startStep(instance),
-];
+  );
+
+export const startSteps = (instance: ApplyObject): ApplyStep[] => [...dependencySteps(instance), startStep(instance)];
