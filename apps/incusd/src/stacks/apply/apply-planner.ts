@@ -83,7 +83,10 @@ export class ApplyPlanner {
     const { objects } = order;
     const plan = await this.bestPlan(caller, post, order, facts);
     if (!plan.changes.some((change) => change.fresh_root)) return { plan, objects };
-    const scope = isStack(post.set) ? this.store.readNow((view) => updateScope(view, caller, post.set, plan, objects)) : undefined;
+    // A client without these fields may send the requests of the plan itself, and then takes no snapshots.
+    const isRunByServer = facts.isShown !== true || post.merge === true || post.merge_is_default === true;
+    const scope =
+      isStack(post.set) && isRunByServer ? this.store.readNow((view) => updateScope(view, caller, post.set, plan, objects)) : undefined;
     return { plan: withFormerRoots(plan, scope), objects };
   }
 
