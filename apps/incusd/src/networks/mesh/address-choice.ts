@@ -9,6 +9,8 @@ import { type IpRange, parseRange } from '@incus/drivers/network/config/network-
 import { NETWORK_NAME_KEY } from '@incus/api/server/stack.js';
 import { targetsByListener } from './listener-targets.js';
 
+const NARROW_RANGE_MAX = 32n;
+
 export type Field = 'ipv4' | 'ipv6';
 export const FIELDS: readonly Field[] = ['ipv4', 'ipv6'];
 
@@ -78,16 +80,24 @@ export class AddressChoice {
   forMember({ hwaddr, former }: Wish): string | null {
     if (this.family === undefined) return null;
     const whole = this.whole(this.family);
-    // The ranges of a stack's network leave out the static addresses of its services.
-    const preferred = NETWORK_NAME_KEY in this.mesh.config ? this.ranges(this.family).toReversed() : [];
     const had = this.fixed(former ?? '');
     const kept = had !== undefined && this.isFreeFor(hwaddr, had) ? had : undefined;
     if (kept !== undefined && (!this.isLeased || this.offers(hwaddr, kept))) return kept;
-    for (const { start, end } of preferred) {
+    for (const { start, end } of this.rangesForMembers(this.family)) {
       const free = this.firstFree(downwards(end < whole.end ? end : whole.end, start));
       if (free !== null) return free;
     }
     return kept ?? this.firstFree(downwards(whole.end, whole.start));
+  }
+
+  /** The ranges of a stack's network leave out its static addresses. Narrow ones come from `ip_range`, and the services may need all of it. */
+  private rangesForMembers(family: FamilySettings): IpRange[] {
+    if (!(NETWORK_NAME_KEY in this.mesh.config)) return [];
+    const ranges = this.ranges(family);
+    const whole = this.whole(family);
+    const size = ranges.reduce((sum, { start, end }) => sum + end - start + 1n, 0n);
+    const isNarrow = size <= NARROW_RANGE_MAX && size * 3n < whole.end - whole.start;
+    return isNarrow ? [] : ranges.toReversed();
   }
 
   private get isLeased(): boolean {

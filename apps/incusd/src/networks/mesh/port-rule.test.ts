@@ -46,6 +46,11 @@ test("on a stack's network, a member leaves the addresses outside the ranges to 
   expect(addresses()).toEqual(['10.9.0.252']);
 });
 
+test("a member takes no address from a narrow range of a stack's network", async () => {
+  await create({ ...SUBNETS, 'user.compose.network': 'mail_default', 'ipv4.dhcp.ranges': '10.9.0.8-10.9.0.11' });
+  expect(slice.store.readNow((view) => listMemberPorts(view, networkId()))).toMatchObject([{ ipv4: '10.9.0.254' }]);
+});
+
 test('a port keeps its IPv4 address through a rename and a new MAC address, and goes with its NIC', async () => {
   await create();
   await add(1);
