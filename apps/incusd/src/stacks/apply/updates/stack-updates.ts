@@ -74,7 +74,7 @@ export class StackUpdates {
     if (open?.phase !== 'taken' || open.snapshot !== held.workflow.state.snapshot) return undefined;
     if (held.workflow.state.keepsFailure) {
       await this.close(run, held, { isOutdated: false });
-      return 'The stack was not rolled back, and some services may be stopped. Apply again to go on, or run "incus stack rollback"';
+      return 'The stack was not rolled back, and some services may be stopped. Run "incus stack rollback", or apply again. A further update replaces the rollback point';
     }
     if (isRecovery && open.restoring === undefined && !isRecent(open.createdAt)) return undefined;
     return this.rollback.run(run, held, open, { savesRoots: isRecovery });
