@@ -221,6 +221,14 @@ describe('a stack', () => {
     expect(await act('rollback')).toContain('instance web was deleted or renamed since the update');
   });
 
+  test('names a pruned service that a rollback does not bring back', async () => {
+    const objects = shop('200').objects.slice(0, 2);
+    expect(await apply({ ...shop('200'), objects, prune: true, discard: ['instance web'] })).toBe('');
+    const { operation } = await slice.ask('POST', STACK, { action: 'rollback' });
+    const { metadata } = await slice.ok<{ metadata: { notes: string[] } }>('GET', `${operation}/wait`);
+    expect(metadata.notes.at(-1)).toMatch(/back at its version of \S+ Deleted or renamed since, and not brought back: web\./);
+  });
+
   test('keeps a service whose successor fails', async () => {
     const objects = [...shop('100').objects.slice(0, 2), service('www', { config: { 'security.protection.start': 'true' } })];
     expect(await apply({ ...shop('100'), objects, prune: true, discard: ['instance web'] })).toContain('The stack is back');

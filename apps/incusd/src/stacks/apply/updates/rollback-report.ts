@@ -9,12 +9,14 @@ interface Outcome {
   readonly spared: readonly DataKey[];
   /** Where the replaced data is. */
   readonly rescues: readonly string[];
+  /** The instances that ran before the update, and that the stack no longer has. */
+  readonly missing: readonly string[];
 }
 
 const titlesOf = (mounts: readonly Mount[]): string => [...new Set(mounts.map(mountTitle))].join(', ');
 
 /** The last line of a rollback. */
-export function rollbackReport(checkpoint: Checkpoint, { mounts, spared, rescues }: Outcome): string {
+export function rollbackReport(checkpoint: Checkpoint, { mounts, spared, rescues, missing }: Outcome): string {
   const { createdAt, addedVolumes, changed } = checkpoint;
   const isCovered = (mount: Mount): boolean =>
     coverOf(checkpoint, mount) !== undefined ||
@@ -22,9 +24,10 @@ export function rollbackReport(checkpoint: Checkpoint, { mounts, spared, rescues
     (mount.isDependent && changed.some(({ id }) => id === mount.instance.id));
   const uncovered = titlesOf(mounts.filter((mount) => !isCovered(mount)));
   const saved = titlesOf(mounts.filter((mount) => spared.some((key) => key === coverOf(checkpoint, mount))));
-  const sentences = [
-    uncovered === '' && saved === '' ? `The stack is back as it was at ${createdAt}.` : `The stack is back at its version of ${createdAt}.`,
-  ];
+  const isWhole = uncovered === '' && saved === '' && missing.length === 0;
+  const sentences = [isWhole ? `The stack is back as it was at ${createdAt}.` : `The stack is back at its version of ${createdAt}.`];
+  if (missing.length > 0)
+    sentences.push(`Deleted or renamed since, and not brought back: ${missing.join(', ')}. Apply the earlier files again.`);
   if (uncovered !== '') sentences.push(`Not rolled back: ${uncovered}.`);
   if (saved !== '') sentences.push(`Kept, because only the stop of its service has written to it: ${saved}.`);
   if (rescues.length > 0) sentences.push(`What was written since is in ${rescues.join(' and in ')}.`);

@@ -90,7 +90,8 @@ export class StackRollback {
       checkpoints: { last, open: { ...checkpoint, phase: 'restored' } },
     });
     await this.finish(run, held, checkpoint);
-    return rollbackReport(checkpoint, { mounts: [...mounts, ...this.mountsIn(held)], spared, rescues });
+    const missing = given.running.filter((ran) => !given.added.includes(ran) && !services.some(({ object }) => object.name === ran));
+    return rollbackReport(checkpoint, { mounts: [...mounts, ...this.mountsIn(held)], spared, rescues, missing });
   }
 
   /** Ends a rollback that may have left a host path half filled, however long ago that was. */
