@@ -97,6 +97,8 @@ export class InstanceKind implements Kind {
     if (isRebuilt) await this.requireRebuildable(scene, stored, wanted, { deletesData, isFresh: fresh !== undefined });
     else if (isForeign && wanted.source !== null && wanted.source.fingerprint !== stored.config['volatile.base_image'])
       scene.note(wanted, 'Its image is not compared, because it was not created by applying');
+    if (scene.facts.isStack && wanted.pull === 'always' && wanted.source?.server && image === undefined)
+      scene.note(wanted, 'Its image is pulled after this plan. A newer one replaces its root disk, and restarts it');
     const runs = await this.states.isRunning(scene, stored);
     const follows = wanted.restarts_with.some((name) => scene.restarted.has(objectUrl({ ...wanted, name })));
     const isOutdated = isRebuilt || follows || (wanted.restart && later.length > 0);
