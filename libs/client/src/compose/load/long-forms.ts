@@ -107,6 +107,7 @@ const assignments =
     pairs(value).map((entry, name) => (entry.isGiven ? entry : entry.with(variables.get(name))));
 
 function build(value: YamlValue, variables: Variables): YamlValue {
+  if (value.isPlain && /^(true|false)$/.test(value.text())) value.fail('name a directory, or remove the key');
   if (value.kind !== 'map') return value.withFields({ context: value.text() });
   return fields({
     args: assignments(variables),
