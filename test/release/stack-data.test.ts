@@ -102,7 +102,9 @@ async function replicate(stack: CorpusStack, home: TestDaemon): Promise<string[]
     const copies = all.filter(({ name }) => stack.instances.includes(name)).flatMap((one) => one.copies);
     return copies.every(({ status }) => status === 'current') && new Set(copies.map(({ taken_at }) => taken_at)).size === 1;
   };
-  await until(areCopied, 120_000, 'copies of one instant', SLOW_POLL_MS);
+  await until(areCopied, 30_000, 'copies of one instant', SLOW_POLL_MS);
+  // The members share one file system, so m2 would have the paths of m1.
+  stack.loseHostPaths();
   return (await stack.protection(home)).flatMap(({ failover }) => (failover.status === 'automatic' ? [] : [failover.reason]));
 }
 
@@ -112,7 +114,7 @@ async function judgeFailover(stack: CorpusStack, other: TestDaemon, obstacles: r
     return services.filter(({ location, status }) => location === 'm2' && status === 'Running').length;
   };
   if (obstacles.length > 0) return `${(await moved()) === 0 ? 'named' : 'FAILED: it has moved despite'}: ${obstacles[0]}`;
-  await until(async () => (await moved()) === stack.instances.length, 180_000, 'all services to run on m2', SLOW_POLL_MS);
+  await until(async () => (await moved()) === stack.instances.length, 60_000, 'all services to run on m2', SLOW_POLL_MS);
   return verdictOf(await stack.withoutMarker(other, 'before'), []);
 }
 
@@ -131,7 +133,6 @@ async function failOver(files: readonly string[], cluster: FakeCluster): Promise
     }
   }
   await powerOff(home);
-  for (const { stack } of deployed) stack.loseHostPaths();
   // The blocked ones last, when healing has had its turn.
   for (const { file, stack, obstacles } of deployed.sort((a, b) => a.obstacles.length - b.obstacles.length))
     report(file, 'failover', await judgeFailover(stack, cluster.member(2), obstacles).catch(failed));

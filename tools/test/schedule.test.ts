@@ -53,6 +53,7 @@ describe('suites', () => {
     expect(slow('libs/drivers/src/network/registry.ts')).toEqual([
       'release/networks',
       'release/stacks',
+      'release/stack-updates',
       'release/mesh',
       'real-host',
       'guest/networks',
