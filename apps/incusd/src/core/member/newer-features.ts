@@ -35,6 +35,12 @@ const key =
   ({ config }) =>
     config[name] ? [name] : [];
 
+/** Also with an empty value. */
+const keyName =
+  (name: string): Uses =>
+  ({ config }) =>
+    name in config ? [name] : [];
+
 const keysBelow =
   (prefix: string): Uses =>
   ({ config }) =>
@@ -217,8 +223,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [deviceOption('proxy', 'connect.nic'), 22],
   [deviceOption('proxy', 'connect.source'), 24],
   [deviceOption('nic', 'dns.aliases'), 24],
-  ...Object.keys(OCI_NETWORK_RULES).map((name) => [keysBelow(name), 24] as const),
-  [keysBelow('oci.dns.names'), 25],
+  ...Object.keys(OCI_NETWORK_RULES).map((name) => [keyName(name), 24] as const),
   [newerDisks, 22],
   [cephfsDisks, 23],
   [automaticShift, 24],
@@ -226,7 +231,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [deviceOption('disk', 'source.create'), 24],
   [deviceOption('disk', 'source.backup'), 25],
   ...[...Object.keys(OCI_PROCESS_RULES), RESTART_POLICY_KEY, EXIT_STATUS_KEY].map((name) => [key(name), 24] as const),
-  ...['oci.init', 'oci.stdin', 'oci.tty'].map((name) => [keysBelow(name), 25] as const),
+  ...['oci.dns.names', 'oci.init', 'oci.stdin', 'oci.tty'].map((name) => [keyName(name), 25] as const),
   [deviceOption('disk', 'dependent'), 22],
   [key('btrfs.create_options'), 22],
   ...['block.create_options', 'btrfs.compression'].flatMap((name) => [
