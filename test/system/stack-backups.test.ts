@@ -3,10 +3,12 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { BackupCommands, PASSWORD } from '../fixtures/backup-commands.js';
+import { BackupCommands, PASSWORD, resticPath, stockRestic } from '../fixtures/backup-commands.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
 import { quickRepository } from '../fixtures/restic-repository.js';
+import { OciRegistry } from '../fixtures/oci-registry.js';
+import { savedImage } from '../fixtures/saved-images.js';
 
 jest.setTimeout(300_000);
 
@@ -20,6 +22,7 @@ const FILES = [
   ['web', '/root/day'],
 ] as const;
 let incus: BackupCommands;
+let registry: OciRegistry;
 
 const bind = (source: string, path: string, more = {}) => ({ type: 'disk', source, path, shift: 'auto', ...more });
 
@@ -52,8 +55,8 @@ function write(day: string): void {
   for (const [name, path] of FILES) incus.ok(`exec ${name} -- sh -c`, `echo ${day} >${path}`);
 }
 
-async function startServer(): Promise<void> {
-  incus = new BackupCommands(await TestDaemon.start({ name: 'stack-backups' }));
+async function startServer(environment: Record<string, string> = {}): Promise<void> {
+  incus = new BackupCommands(await TestDaemon.start({ name: 'stack-backups', environment }));
   incus.ok('storage create default dir');
   incus.ok('profile device add default root disk path=/ pool=default');
   incus.ok(`backup repository create offsite ${directory}/offsite prune.schedule=@never --password-file -`);
@@ -68,6 +71,7 @@ async function loseServer(): Promise<void> {
 }
 
 beforeAll(async () => {
+  registry = await OciRegistry.start();
   for (const path of [join(shop, 'data'), media]) mkdirSync(path, { recursive: true });
   writeFileSync(join(shop, 'day'), '');
   writeFileSync(join(directory, 'shop.yaml'), DOCUMENTS.map((one) => `--- ${JSON.stringify(one)}\n`).join(''));
@@ -79,6 +83,7 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
+  await registry.stop();
   await loseServer();
   rmSync(directory, { recursive: true });
 });
@@ -127,7 +132,7 @@ test('one command restores it on an empty server, with its addresses', async () 
   const before = leases();
   await loseServer();
   rmSync(shop, { recursive: true });
-  await startServer();
+  await startServer(registry.environment);
   incus.ok('backup restore offsite --stack shop --start');
   expect([days(), leases()]).toEqual([['monday'], before]);
   expect(readdirSync(shop)).toEqual(['data', 'day']);
@@ -137,4 +142,49 @@ test('one command restores it on an empty server, with its addresses', async () 
 test('the deletion of a backup takes its whole set', () => {
   incus.ok(`backup delete offsite ${incus.ok('backup list offsite db -f csv -c I').trim()}`);
   expect(incus.ok('backup list offsite -f csv')).toBe('');
+});
+
+test('a backup with images gives fresh root disks on an empty server without the registry', async () => {
+  const config = { Cmd: ['sh', '-c', 'trap exit TERM; sleep 86400 & wait'] };
+  const apply = (word: string): string => {
+    const common = { network_mode: 'none', environment: { WORD: word } };
+    const services = { db: { ...common, image: `localhost:${registry.port}/db` }, web: { ...common, image: 'app:1' } };
+    writeFileSync(join(shop, 'compose.yaml'), JSON.stringify({ services }));
+    return incus.ok(`apply -f ${shop}/compose.yaml`);
+  };
+  incus.ok('stack down shop');
+  registry.publish('db', 'latest', { config });
+  writeFileSync(join(directory, 'app.tar'), savedImage('app:1', config));
+  incus.ok(`image import ${directory}/app.tar`);
+  apply('one');
+  for (const name of ['shop-db', 'shop-web']) incus.ok(`exec ${name} -- touch /stale`);
+  const images = incus.ok('image list -f csv -c lFd');
+  incus.ok('backup create offsite --stack shop --with-images');
+
+  await loseServer();
+  await registry.stop();
+  await startServer();
+  incus.ok('backup restore offsite --stack shop --start');
+  expect(incus.ok('image list -f csv -c lFd')).toBe(images);
+  expect(incus.ok('exec shop-db -- ls /')).toContain('stale');
+  apply('two');
+  for (const name of ['shop-db', 'shop-web']) expect(incus.ok(`exec ${name} -- ls /`)).not.toContain('stale');
+  expect(incus.ok('stack run shop db -- env')).toContain('WORD=two');
+});
+
+test('a backup names an image that is gone, and a prune removes the images of a deleted backup', async () => {
+  const first = incus.backups('offsite').find(({ series, stack }) => series === stack?.series);
+  incus.ok('config set shop-web backups.images=true');
+  incus.ok('image delete local:app:1');
+  const { stderr } = incus.daemon.incus(['backup', 'create', 'offsite', '--stack', 'shop'], { client: 'ours' });
+  expect(stderr).toMatch(/lacks the image \w+ of shop-web: The server no longer has it/);
+  incus.ok(`backup delete offsite ${first?.id}`);
+  incus.ok('backup prune offsite');
+  const restic = stockRestic(await resticPath(), join(directory, 'offsite'));
+  expect(JSON.parse(restic('snapshots', '--json', '--tag=incus-image'))).toHaveLength(1);
+
+  const fingerprint = incus.ok('image list -f csv -c F').trim();
+  incus.ok(`image delete ${fingerprint}`);
+  incus.ok('backup restore offsite --stack shop --in-place --restart');
+  expect(incus.ok('image list -f csv -c F').trim()).toBe(fingerprint);
 });

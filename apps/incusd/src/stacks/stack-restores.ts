@@ -12,7 +12,7 @@ import { BackupCatalog, type FoundBackup } from '../protection/backups/core/back
 import { StoreOf } from '../core/store.port.js';
 import { BackupRestores } from '../protection/backups/restoring/backup-restores.js';
 import { type Run, StackOperations } from '../projects/sets/stack-operations.js';
-import { Peers, PeersOf } from '../core/member/peers.js';
+import { ImageRestores } from '../protection/backups/restoring/image-restores.js';
 import { type Caller, link } from '../core/access/caller.js';
 import { Operation } from '../core/operations/operation.js';
 import { demandInProject } from '../core/access/authorizer.js';
@@ -56,7 +56,7 @@ export class StackRestores {
     @Inject(BackupRestores) private readonly restores: BackupRestores,
     @Inject(StackOperations) private readonly runs: StackOperations,
     @Inject(SetWorkflows) private readonly workflows: SetWorkflows,
-    @PeersOf private readonly peers: Peers,
+    @Inject(ImageRestores) private readonly images: ImageRestores,
   ) {
     const kind = workflows.define<RestoreState, RestoreRequest>('stack-restore', ADVICE, [
       {
@@ -73,7 +73,6 @@ export class StackRestores {
   async begin(caller: Caller, post: StacksPost): Promise<Operation> {
     if (post.repository === '' || post.backup === '') throw invalid('Name a repository and the ID of a backup');
     demandInProject(caller, 'can_create_instances', caller.project);
-    this.peers.gate.require('stackBackups', 'restore a stack');
     const found = await this.catalog.find(caller, post.repository, post.backup);
     const set = STACK_SET_PREFIX + stackOfBackup(found).name;
     return this.runs.begin(caller, { description: 'Restoring stack' }, (run) =>
@@ -105,6 +104,7 @@ export class StackRestores {
       await this.restores.createInstance(caller, service, { name: service.backup.name, pool }, work, { restored, recordPath });
       await workflow.transaction((tx) => keepIfRenamed(tx, getInstance(tx, caller.project, service.backup.name), prefix));
     }
+    await this.images.importMissing(caller, found, definition.images, work);
     await held.update({ written: { ...held.record.written, ...definition.written } });
     await recordSource(
       { ...run, caller: { ...caller, requestor: { ...caller.requestor, username: definition.author } } },

@@ -15,7 +15,7 @@ const putFields = { description: text, config: configMap, secrets: configMap } s
 export const BackupRepositoriesPostSchema = struct<BackupRepositoriesPost>({ ...putFields, name: text, url: text });
 export const BackupRepositoryPutSchema = struct<BackupRepositoryPut>(putFields);
 export const BackupRepositoryPatchSchema = patch<BackupRepositoryPut>(putFields);
-export const RepositoryBackupsPostSchema = struct<RepositoryBackupsPost>({ type: text, name: text, pool: text, full: flag });
+export const RepositoryBackupsPostSchema = struct<RepositoryBackupsPost>({ type: text, name: text, pool: text, full: flag, images: flag });
 export const RepositoryBackupRestorePostSchema = struct<RepositoryBackupRestorePost>({
   name: text,
   pool: text,

@@ -122,6 +122,8 @@ export interface RepositoryBackupsPost {
   pool: string;
   /** Reads everything, not only what has changed. */
   full: boolean;
+  /** For a service of a stack: also stores the images of all services. Extension `x_stack_backups`. */
+  images?: boolean;
 }
 
 /**

@@ -39,6 +39,7 @@ export const BACKUP_TEXTS = {
 export const INSTANCE_BACKUP_RULES = {
   'backups.drill.schedule': safe(isBackupSchedule),
   'backups.drill.timeout': safe(optional(inRange(1, 86_400))),
+  'backups.images': safe(optional(isBool)),
   'backups.volumes': safe(optional(oneOf('dependent', 'attached', 'stack'))),
 } as const satisfies KeyRules;
 
@@ -48,6 +49,7 @@ export const INSTANCE_BACKUP_TEXTS = {
     'never',
   ],
   'backups.drill.timeout': ['Seconds in which the copy in a drill must pass its health check, or its agent must answer.', '`300`'],
+  'backups.images': ['The backups of its stack also hold the [images of all services](../protection/stack-backups.md#images).', '`false`'],
   'backups.volumes': [
     'The custom volumes that a backup of the instance holds: the `dependent` ones, all `attached` ones, or those of its whole `stack`.',
     '`dependent`',

@@ -22,6 +22,7 @@ incus backup create offsite --server`,
   arity: [1, 2],
   flags: {
     stack: stackFlag,
+    'with-images': boolFlag('With --stack: also store the images of the services'),
     volume: volumeFlag,
     bucket: bucketFlag,
     server: boolFlag('Back up the database, the certificates and the settings of the members'),
@@ -32,10 +33,11 @@ incus backup create offsite --server`,
     const subject = subjectOf(args[1], flags);
     if (subject === undefined) throw new Error('Name an instance, or use --stack, --volume, --bucket or --server');
     if (flags.target !== '' && !isInPool(subject.type)) throw new Error('--target can only be used with --volume or --bucket');
+    if (flags['with-images'] && subject.type !== 'stack') throw new Error('--with-images can only be used with --stack');
     const { client, url } = await locate(REPOSITORY, cli, args, flags.target);
     if (subject.type === 'bucket') await client.requireExtension(BUCKETS_EXTENSION);
     const named = subject.type === 'stack' ? { ...subject, type: 'instance', name: await serviceOfStack(client, subject.name) } : subject;
-    const body: RepositoryBackupsPost = { ...named, full: flags.full };
+    const body: RepositoryBackupsPost = { ...named, full: flags.full, ...(flags['with-images'] && { images: true }) };
     const done = await runOperation(client, Progress.timed(cli.quiet, 'Backing up'), { method: 'POST', url: `${url}/backups`, body });
     if (cli.quiet) return;
     const backup = done.metadata?.['backup'] as RepositoryBackup;

@@ -146,7 +146,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   // With it, members also send and need the forwarded headers for the caller's certificate and claims.
   [key('authorization.scriptlet'), 19],
   ...Object.keys(BACKUP_RULES).map((name) => [key(name), 21] as const),
-  ...Object.keys(INSTANCE_BACKUP_RULES).map((name) => [key(name), 24] as const),
+  ...Object.keys(INSTANCE_BACKUP_RULES).map((name) => [key(name), name === 'backups.images' ? 25 : 24] as const),
   [keysBelow('volume.backups.'), 21],
   [key('restricted.backups.repositories'), 21],
   [key('cluster.upgrade_finalize'), 19],

@@ -16,5 +16,6 @@ import { PublishForwarder } from './publish-forwarder.js';
   imports: [OperationsModule, ImagesModule, InstancesModule, StorageModule],
   controllers: [ImagePostsController],
   providers: [ImageCopyService, ImagePostService, ImagePullService, PublishForwarder, ImagePublishService, ImageUploadService],
+  exports: [ImageUploadService],
 })
 export class PublishModule {}

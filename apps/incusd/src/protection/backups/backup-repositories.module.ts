@@ -48,9 +48,13 @@ import { DrillSandboxes } from './restoring/drill-sandboxes.js';
 import { DrillSpace } from './restoring/drill-space.js';
 import { InPlaceWriter } from './restoring/in-place-writer.js';
 import { RestoreChecks } from './restoring/restore-checks.js';
+import { ImagesModule } from '../../instances/images/images.module.js';
+import { PublishModule } from '../../instances/publish/publish.module.js';
+import { ImageBackups } from './making/image-backups.js';
+import { ImageRestores } from './restoring/image-restores.js';
 
 @Module({
-  imports: [BucketsModule, InstancesModule, OperationsModule],
+  imports: [BucketsModule, ImagesModule, InstancesModule, OperationsModule, PublishModule],
   controllers: [BackupJobsController, BackupRepositoriesController, RecoveryController, RepositoryBackupsController],
   providers: [
     BackupCatalog,
@@ -65,6 +69,8 @@ import { RestoreChecks } from './restoring/restore-checks.js';
     BucketRestores,
     DiskBackups,
     FileBackups,
+    ImageBackups,
+    ImageRestores,
     InPlaceRestores,
     JobClaims,
     JobRunner,
@@ -96,6 +102,6 @@ import { RestoreChecks } from './restoring/restore-checks.js';
     TrialRestores,
     { provide: ClockOf.token, useValue: clock },
   ],
-  exports: [BackupCatalog, BackupRestores, RestoreOutlook],
+  exports: [BackupCatalog, BackupRestores, ImageRestores, RestoreOutlook],
 })
 export class BackupRepositoriesModule {}

@@ -17,6 +17,7 @@ export interface JobRequest {
   /** Undefined: a schedule, which has waited for the job's slot. */
   readonly caller: Caller | undefined;
   readonly full?: boolean;
+  readonly images?: boolean | undefined;
   readonly verify?: BackupRepositoryVerifyPost;
   /** Of a schedule: the scheduled time that the job is due for, in this state. Undefined: another run has come first. */
   readonly dueMs?: (state: BackupJobState) => number | undefined;
@@ -64,7 +65,7 @@ export class JobWork {
     const dueMs = request.dueMs?.(before);
     const stored = dueMs === undefined || before.error === '' ? undefined : await this.maker.findSince(subject, dueMs, order);
     if (stored !== undefined) return { backup: stored.id, succeededAt: stored.created_at };
-    const backup = await this.maker.make(subject, { ...order, full: request.full ?? false }, warningsOf(operation));
+    const backup = await this.maker.make(subject, { ...order, full: request.full ?? false, images: request.images }, warningsOf(operation));
     operation.updateMetadata({ backup });
     return { backup: backup.id };
   }

@@ -64,14 +64,16 @@ export class RepositoryBackupsService {
   /** @param isTargeted The request names this member. */
   async create(caller: Caller, name: string, post: RepositoryBackupsPost, isTargeted: boolean): Promise<OperationRecord> {
     checkType(post.type);
+    if (post.images) this.peers.gate.require('stackBackups', 'back up images');
     const { repository, subject } = await this.store.read((view) => {
       const found = { repository: repositoryFor(view, caller, name), subject: this.subjectOf(view, caller, name, post, isTargeted) };
-      if (found.subject !== undefined && found.subject.kind !== 'bucket')
-        planSet(view, found.subject, { caller, repository: found.repository });
+      const order = { caller, repository: found.repository };
+      const plan = found.subject === undefined || found.subject.kind === 'bucket' ? undefined : planSet(view, found.subject, order);
+      if (post.images && plan?.stack === undefined) throw invalid('Only the backup of a whole stack can hold images');
       return found;
     });
     return this.onMember(caller, subject, { path: [name, 'backups'], body: post }, () =>
-      this.jobs.begin({ kind: subject?.kind ?? 'server', repository, subject }, { caller, full: post.full }),
+      this.jobs.begin({ kind: subject?.kind ?? 'server', repository, subject }, { caller, full: post.full, images: post.images }),
     );
   }
 

@@ -11,6 +11,8 @@ export interface ExportRequest {
   readonly type: 'container' | 'virtual-machine';
   readonly metadataPath: string;
   readonly rootfsPath: string | undefined;
+  /** Of a multipart body. Default: a random one. */
+  readonly boundary?: string;
 }
 
 /** A unified image is a plain file; the HTTP layer adds what belongs to files: ranges, dates. */
@@ -42,7 +44,7 @@ export async function prepareExport(request: ExportRequest): Promise<SingleExpor
     return { kind: 'single', path: request.metadataPath, filename: metadataName, sizeBytes, modifiedMs };
   }
   const rootfs = await describeFile(request.rootfsPath);
-  const boundary = randomBytes(30).toString('hex');
+  const boundary = request.boundary ?? randomBytes(30).toString('hex');
   const rootfsPart = request.type === 'virtual-machine' ? 'rootfs.img' : 'rootfs';
   const heads = [
     partHead(boundary, true, 'metadata', `meta-${metadataName}`),

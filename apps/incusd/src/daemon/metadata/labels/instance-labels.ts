@@ -4,6 +4,7 @@ export const INSTANCE_LABELS: Labels = {
   'agent.nic_config': 'Agent names the NICs',
   'backups.drill.schedule': 'Drill schedule',
   'backups.drill.timeout': 'Drill timeout',
+  'backups.images': 'Images in backups',
   'backups.keep': 'Backups to keep',
   'backups.quiesce': 'Quiesce for backups',
   'backups.repository': 'Backup repository',

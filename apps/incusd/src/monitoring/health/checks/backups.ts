@@ -76,7 +76,7 @@ function ofOmission(job: ScheduledJob): Finding {
   return {
     ...{ severity: 'warning', member: job.member, entity_url: url },
     message: `The last ${title} is not complete. ${job.omission}`,
-    advice: 'Shorten these paths or delete the files, then back it up again',
+    advice: 'Fix the cause, such as a path that is too long or a missing image, then back it up again',
     commands: [run],
   };
 }

@@ -13,6 +13,8 @@ export const DRAFT_TAG = 'incus-draft';
 export const DAMAGED_TAG = 'incus-damaged';
 /** Instead, of an empty snapshot that protects a backup. A tag on the backup itself would change its ID. */
 export const PROTECTION_TAG = 'incus-protection';
+/** Instead, of an image in the backup of a stack. */
+export const IMAGE_TAG = 'incus-image';
 /** Followed by the version of the layout: the files in a snapshot, and its other tags. */
 const FORMAT_TAG = 'incus-format=';
 
@@ -64,6 +66,23 @@ export const volumeTags = (volumes: readonly Omit<BackupVolume, 'backup'>[], lef
 export const stackTag = (stack: z.infer<typeof StackSchema>): string => tagOf('stack', JSON.stringify(stack));
 
 export const pathTag = (path: string): string => tagOf('path', path);
+
+export interface ImageSnapshot {
+  readonly id: string;
+  readonly set: string;
+  readonly fingerprint: string;
+  readonly contentType: string;
+}
+
+export const imageLabels = ({ set, fingerprint, contentType }: Omit<ImageSnapshot, 'id'>): SnapshotLabels => ({
+  host: 'images',
+  tags: [IMAGE_TAG, tagOf('set', set), tagOf('fingerprint', fingerprint), tagOf('content-type', contentType)],
+});
+
+export function imageSnapshotOf({ id, tags }: ResticSnapshot): ImageSnapshot {
+  const field = (key: string): string => fieldsOf(tags).get(`incus-${key}`) ?? '';
+  return { id, set: field('set'), fingerprint: field('fingerprint'), contentType: field('content-type') };
+}
 
 export const protectionLabels = (id: string): SnapshotLabels => ({ host: 'protection', tags: [PROTECTION_TAG, tagOf('protects', id)] });
 

@@ -15,6 +15,7 @@ import { objectsOfSets } from '../../../projects/sets/set-objects.js';
 import { markPrefix } from '../../../projects/sets/object-names.js';
 import { stackOf } from '../../../projects/sets/workloads.js';
 import type { FoundBackup } from './backup-catalog.js';
+import { type StackImage, StackImageSchema } from './stored-images.js';
 
 const names = z.array(z.string());
 
@@ -33,11 +34,12 @@ const DefinitionSchema = z.object({
   written: z.record(z.string(), WrittenSchema),
   source: stackSourceOrNull,
   author: z.string(),
+  images: z.array(StackImageSchema).default([]),
 });
 
 export type StackDefinition = z.infer<typeof DefinitionSchema>;
 
-export function definitionLine(view: View, service: InstanceRecord, set: string): string {
+export function definitionLine(view: View, service: InstanceRecord, set: string, images: readonly StackImage[]): string {
   const record = findAppliedSet(view, service.project, set);
   const [latest] = listStackRevisions(view, record?.id ?? 0);
   const definition: Record<keyof StackDefinition, unknown> = {
@@ -50,6 +52,7 @@ export function definitionLine(view: View, service: InstanceRecord, set: string)
     written: record?.written ?? {},
     source: findStackSource(view, record?.id ?? 0, latest?.revision ?? 0),
     author: latest?.author ?? '',
+    images,
   };
   return `x_stack: ${Buffer.from(JSON.stringify(definition)).toString('base64')}\n`;
 }

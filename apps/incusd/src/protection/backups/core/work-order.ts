@@ -36,5 +36,7 @@ export interface WorkOrder {
 export interface BackupOrder extends WorkOrder {
   /** Reads everything, not only what has changed. */
   readonly full: boolean;
+  /** Stores the images of a stack, also without `backups.images`. */
+  readonly images?: boolean | undefined;
   readonly lockPatienceMs?: number;
 }

@@ -32,6 +32,7 @@ import { leftOutText } from '../core/host-data.js';
 import { hostMountsOn } from '../../../projects/sets/host-mounts.js';
 import { BucketBackups } from './bucket-backups.js';
 import { hostMembers } from './host-members.js';
+import { ImageBackups } from './image-backups.js';
 
 const DISCARD_MS = 20_000;
 
@@ -52,6 +53,7 @@ export class BackupMaker {
     @Inject(SetBackups) private readonly sets: SetBackups,
     @Inject(ServerBackups) private readonly server: ServerBackups,
     @Inject(BucketBackups) private readonly buckets: BucketBackups,
+    @Inject(ImageBackups) private readonly images: ImageBackups,
   ) {}
 
   /** @param warn Gets the names of what the backup lacks. */
@@ -111,10 +113,12 @@ export class BackupMaker {
       stack: plan.stack && { ...plan.stack, companions: await withSeries(plan.stack.companions) },
     };
     const stored = await this.sets.save(whole, order, (ids) => this.discard(ids, order));
+    const main = stored.at(-1);
+    const lacking = main && plan.stack ? await this.images.save(rendered(main), plan.stack.images, order) : [];
     return stored.map((one) => ({
       backup: rendered(one),
       subject: one.member.host ? undefined : one.member.subject,
-      omission: one.omission ?? '',
+      omission: [one.omission, ...(one === main ? lacking : [])].filter(Boolean).join('. '),
     }));
   }
 

@@ -2,10 +2,11 @@ import type { View } from '@incus/db/store/store.types.js';
 import { findBackupJob } from '@incus/db/repositories/backups/backup-jobs.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import { isHostDataDisk, STACK_SET_PREFIX } from '@incus/api/server/stack.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Mount, mountsOf, stackOf } from '../../../projects/sets/workloads.js';
 import { hasDisk, instanceSubject, type Subject, volumeSubject } from '../core/subjects.js';
-import type { WorkOrder } from '../core/work-order.js';
+import type { BackupOrder } from '../core/work-order.js';
 import { hasStackBackups, holdsStack, instancesOfSet, isInSet, mountsOfSet, volumesIn } from '../core/set-members.js';
 import { demandBackupsOf, isGiven, objectOf, requireGiven } from '../core/backup-rights.js';
 import { includedPaths, uncoveredPaths } from '../core/host-data.js';
@@ -14,6 +15,7 @@ import { may } from '../../../core/access/authorizer.js';
 import { stackSetOf } from '../../../projects/sets/stack-services.js';
 import { definitionLine } from '../core/stack-definition.js';
 import { isWithin, sourceOf } from '../../../projects/sets/host-mounts.js';
+import { imagesOfServices, type StackImage } from '../core/stored-images.js';
 
 /** An instance, a volume or a path of the host that is backed up. */
 export interface Member {
@@ -53,9 +55,10 @@ export interface StackPlan<M> {
   readonly services: readonly string[];
   /** The other services whose root disks are backed up. */
   readonly companions: readonly M[];
+  readonly images: readonly StackImage[];
 }
 
-type Order = Pick<WorkOrder, 'caller' | 'repository'>;
+type Order = Pick<BackupOrder, 'caller' | 'repository' | 'images'>;
 type Planned = Omit<Member, 'series'>;
 
 function memberOf(view: View, { repository }: Order, subject: Subject, mounts: readonly Mount[] = []): Planned {
@@ -99,9 +102,12 @@ function planStack(view: View, instance: InstanceRecord, order: Order): StackPla
   // The definition has the secrets of all services.
   if (!services.every((one) => mayBackUp(order.caller, one))) return undefined;
   const companions = services.filter(({ id, nodeId }) => id !== instance.id && nodeId === instance.nodeId);
+  const hasImages = order.images === true || services.some(({ expandedConfig }) => isTrue(expandedConfig['backups.images']));
+  const images = hasImages ? imagesOfServices(view, instance.project, services) : [];
   return {
     name: set.slice(STACK_SET_PREFIX.length),
-    definition: definitionLine(view, instance, set),
+    definition: definitionLine(view, instance, set, images),
+    images,
     services: services.map(({ name }) => name),
     companions: companions.map((one) => memberOf(view, order, instanceSubject(one))),
   };

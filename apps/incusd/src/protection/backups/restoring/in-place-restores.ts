@@ -22,6 +22,8 @@ import { RestoreWorkflow } from './restore-workflow.js';
 import { InPlaceWriter } from './in-place-writer.js';
 import { type InPlaceOrder, linesOfPlan, planInPlace } from './in-place-plan.js';
 import { keptName, whyNotKept } from './kept-data.js';
+import { readDefinition } from '../core/stack-definition.js';
+import { ImageRestores } from './image-restores.js';
 
 /** Gives an instance or a custom volume the content of one of its backups. */
 @Injectable()
@@ -32,6 +34,7 @@ export class InPlaceRestores {
     @Inject(InstanceReplacement) private readonly instances: InstanceReplacement,
     @Inject(InPlaceWriter) private readonly writer: InPlaceWriter,
     @Inject(RestoreWorkflow) private readonly workflow: RestoreWorkflow,
+    @Inject(ImageRestores) private readonly images: ImageRestores,
   ) {}
 
   /** What the restore replaces. @throws Fault */
@@ -92,6 +95,7 @@ export class InPlaceRestores {
       const stops = restarted.map(({ name }) => `Stop instance ${name} if it runs, and start it again`);
       return operation.updateMetadata({ plan: [...stops, ...(kept ? [`Keep the present data in ${kept}`] : []), ...linesOfPlan(plan)] });
     }
+    const images = post.stack ? (await readDefinition(found, work.signal)).images : [];
     const replace = (): Promise<void> => this.writer.write(plan, order, snapshot);
     await this.workflow.run(caller, {
       subject,
@@ -104,5 +108,6 @@ export class InPlaceRestores {
       signal: work.signal,
     });
     if (kept !== '') operation.updateMetadata({ kept: `The former data is in ${kept}` });
+    await this.images.importMissing(caller, found, images, work);
   }
 }

@@ -24,6 +24,7 @@ import { expiredAmong } from './expiry.js';
 import { isFromFuture } from '@incus/base/clock.js';
 import { type TrustedClock, TrustedClockOf } from '../../../core/member/trusted-clock.js';
 import { instancesOfSet, mountsOfSet, volumesIn } from '../core/set-members.js';
+import { listImageSnapshots } from '../core/stored-images.js';
 
 type Order = Pick<WorkOrder, 'repository' | 'restic' | 'signal'>;
 
@@ -70,6 +71,8 @@ export class RepositoryPruner {
   /** The wait for the exclusive lock may take hours, and a backup can be protected during it. Then it starts over. */
   private async forgetExpired(order: WorkOrder): Promise<RepositoryBackup[]> {
     const { repository, restic, progress, signal } = order;
+    // Images are stored after their backup, so they are listed before it.
+    const images = await listImageSnapshots(restic, signal);
     const { snapshots, backups, usable } = await knownContents(restic, repository, signal);
     const expired = await this.expiredIn(backups, order);
     const ids = new Set(expired.map(({ id }) => id));
@@ -80,6 +83,8 @@ export class RepositoryPruner {
       const previous = usable.findLast((one) => one.series === series && !ids.has(one.id));
       await stepJobBack(this.store, repository.id, id, previous);
     }
+    const keptSets = new Set(backups.filter(({ id }) => !ids.has(id)).map(({ set }) => set));
+    const unusedImages = images.filter(({ set }) => !keptSets.has(set)).map(({ id }) => id);
     const known = new Set(snapshots.map(({ id }) => id));
     const prepare = async () => {
       const marks = ids.size === 0 ? [] : await listSnapshots(restic, [PROTECTION_TAG], signal);
@@ -87,7 +92,7 @@ export class RepositoryPruner {
       return {};
     };
     try {
-      await forgetSnapshots(restic, [...ids, ...(await this.spentDrafts(backups, order))], {
+      await forgetSnapshots(restic, [...ids, ...unusedImages, ...(await this.spentDrafts(backups, order))], {
         signal,
         onLocked: progress.onLocked,
         prepare,

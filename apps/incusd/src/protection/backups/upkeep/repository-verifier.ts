@@ -29,6 +29,7 @@ import { TrialRestores } from '../restoring/trial-restores.js';
 import { SourceChecks } from './source-checks.js';
 import { Findings } from '../jobs/job-claims.js';
 import { listBackupJobs, updateBackupJob } from '@incus/db/repositories/backups/backup-jobs.repository.js';
+import { listImageSnapshots } from '../core/stored-images.js';
 
 type Report = (check: BackupCheck) => void;
 
@@ -84,6 +85,7 @@ export class RepositoryVerifier {
           drafts.map(({ id }) => id),
           run,
         );
+        await forgetSnapshots(restic, await unreadableImages(order, report), run);
         await dropRecords(this.store, repository.id, lost);
         await salvage(restic, lost, { from: BACKUP_TAG, to: DAMAGED_TAG }, run);
         note = `Repaired: ${damage.text}`;
@@ -140,4 +142,16 @@ export class RepositoryVerifier {
           updateBackupJob(tx, { ...job, backup: '', error: 'A verification could not read its last backup' });
     });
   }
+}
+
+/** @returns The IDs of their snapshots. */
+async function unreadableImages({ restic, signal }: WorkOrder, report: Report): Promise<string[]> {
+  const lost: string[] = [];
+  for (const { id, fingerprint } of await listImageSnapshots(restic, signal)) {
+    if (await isReadable(restic, id, signal)) continue;
+    lost.push(id);
+    const subject = `image ${fingerprint.slice(0, 12)} (${id.slice(0, 8)})`;
+    report({ kind: 'backup', subject, error: '', note: 'It cannot be read, and is removed' });
+  }
+  return lost;
 }
