@@ -35,6 +35,8 @@ export interface StepOptions {
   readonly wait?: (operation: RunningOperation) => Promise<unknown>;
   /** Called before each step, and while one waits. @throws To end the run */
   readonly check?: () => void;
+  /** Called before it starts an instance. */
+  readonly onStart?: (stateUrl: string) => void;
   /** Says more about an instance that has failed. */
   readonly explain?: (stateUrl: string) => Promise<string>;
   /** See `ApplyPost.wait_timeout`. */
@@ -180,6 +182,7 @@ export class ApplySteps {
   /** "Already running" is no error, because the restart policy may start the instance first. */
   private async start(url: string): Promise<void> {
     if ((await this.stateOf(url)).status !== 'Stopped') return;
+    this.options.onStart?.(url);
     await this.send('PUT', url, { body: { action: 'start' } }).catch((error: unknown) => {
       if (!messageOf(error).includes('already running')) throw error;
     });

@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { EVERYDAY, Fault, messageOf } from '@incus/base/fault.js';
-import type { InstanceOutput } from '@incus/api/instances/instance-output.js';
 import type { ApplyChange, ApplyOutcome } from '@incus/api/server/apply.js';
 import { ApplySteps } from '@incus/client/apply-steps.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import type { Caller } from '../../core/access/caller.js';
+import { clock } from '../../core/clock.js';
 import { OwnRequests } from '../../core/http/own-requests.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import type { Operation } from '../../core/operations/operation.js';
@@ -13,8 +13,7 @@ import { nameOf } from './object-names.js';
 import { type EventHub, EventHubOf } from '../../core/events/event-hub.js';
 import { warningsOf } from '../../core/operations/operation-warnings.js';
 import { watchInstance } from './instance-watch.js';
-
-const OUTPUT_LINES = 10;
+import { lastOutput } from './last-output.js';
 
 /** One operation on a set. */
 export interface Run {
@@ -87,9 +86,11 @@ export class StackOperations {
     const caller = { ...asking, warn: note };
     const client = this.requests.clientOf(caller);
     let checkWorkflow = (): void => undefined;
+    const startTimes = new Map<string, number>();
     const stepsFor = (signal?: AbortSignal): ApplySteps =>
       new ApplySteps(client, {
-        explain: (url) => lastOutput(client, url),
+        onStart: (url) => void startTimes.set(url, clock.nowMs()),
+        explain: (url) => lastOutput(client, url, startTimes.get(url)),
         watch: (url) => watchInstance(this.events, url),
         check() {
           if (signal?.aborted === true) throw new Error('The run was cancelled');
@@ -110,18 +111,4 @@ export class StackOperations {
       },
     };
   }
-}
-
-/** Empty for an instance that keeps no output, and for a caller who may not read it. */
-async function lastOutput(client: IncusClient, stateUrl: string): Promise<string> {
-  const url = stateUrl.replace(/\/state(?=\?|$)/, '/x-output');
-  const [answer] = await Promise.allSettled([client.get<InstanceOutput>(url, { query: { tail: OUTPUT_LINES } })]);
-  const text =
-    answer.status === 'fulfilled'
-      ? answer.value.value.text
-          .replace(/(?![\n\t])\p{Cc}/gu, '')
-          .trimEnd()
-          .slice(-2000)
-      : '';
-  return text === '' ? '' : `. Its last output:\n${text.replace(/^/gm, '  | ')}\n`;
 }
