@@ -178,6 +178,19 @@ describe('a stack', () => {
     expect([await act('rollback'), await releases()]).toEqual(['', ['db 100 Running', 'web 100 Running']]);
   });
 
+  test('is judged again when an update that failed with no_rollback is repeated', async () => {
+    const post = { ...shop('200'), no_rollback: true };
+    const first = await begin(post);
+    await onTrial('200');
+    driver().end('web');
+    expect(await slice.outcome(first)).toContain('was not rolled back');
+    const second = await begin(post);
+    await onTrial('200');
+    driver().end('web');
+    expect(await slice.outcome(second)).toContain('Instance web is not running');
+    expect(await apply(post)).toBe('');
+  });
+
   test('is rolled back on request, to the state before its last update only', async () => {
     expect(await act('rollback')).toContain('no update to roll back');
     expect(await apply(shop('200'))).toBe('');

@@ -130,6 +130,7 @@ export class ApplyWorkflow {
     };
     await run.steps.follow(plan, onMade, isStack(post.set) ? batchesOf(plan.changes, objects, this.thisMember.isClustered) : undefined);
     if (post.wait_timeout) await this.updates.awaitServices(run, { plan, objects }, []);
+    await this.updates.awaitUnproven(run, held, objects);
   }
 
   private async commit(run: Run, held: HeldSet, job: Job): Promise<void> {

@@ -56,6 +56,8 @@ export interface Checkpoint {
   readonly spared?: readonly (number | string)[];
   /** Set before the first host path is emptied. It is no phase, because release 0.3.0 reads those. */
   readonly restoring?: { readonly rescues: readonly string[] };
+  /** After an update that failed and was not rolled back: the names of its services, until an apply finds that they work. */
+  readonly unproven?: readonly string[];
   /** Of the stack's files. */
   readonly revision?: number;
   readonly written: Readonly<Record<string, Written>>;

@@ -37,6 +37,8 @@ export interface Update {
 
 const firstDeletionOf = ({ changes }: ApplyPlan): number => changes.findLastIndex(({ action }) => action !== 'delete') + 1;
 
+const isMeantToRun = ({ state, image }: ApplyObject): boolean => (state === '' ? image !== '' : state !== 'stopped');
+
 /** Updates a stack whole or not at all, with its data (decision 83). */
 @Injectable()
 export class StackUpdates {
@@ -62,6 +64,18 @@ export class StackUpdates {
     await forAll(objects, (object) => this.verify(run, plan, object, working));
   }
 
+  /** The services that a failed update has left already match their files, so no step of the plan waits for them. */
+  async awaitUnproven(run: Run, held: HeldSet, objects: readonly ApplyObject[]): Promise<void> {
+    const { open, last } = held.record.checkpoints;
+    const names = last?.unproven ?? [];
+    const services = objects.filter((one) => one.kind === 'instance' && names.includes(one.name) && isMeantToRun(one));
+    if (last === undefined || services.length === 0) return;
+    run.progress('Waiting for the services');
+    await forAll(services, (one) => run.steps.take(one.state === 'once' ? completionStep(one) : trialStep(one)));
+    const unproven = names.filter((name) => !services.some((one) => one.name === name));
+    await held.update({ checkpoints: { open, last: { ...last, unproven } } });
+  }
+
   /** From here on a failure restores the snapshots. */
   async arm(held: HeldSet): Promise<void> {
     const { open, last } = held.record.checkpoints;
@@ -70,9 +84,11 @@ export class StackUpdates {
 
   /** @returns What it did, for people. */
   async undo(run: Run, held: HeldSet<UpdateState>, { isRecovery }: { readonly isRecovery: boolean }): Promise<string | undefined> {
-    const { open } = held.record.checkpoints;
+    const { open, last } = held.record.checkpoints;
     if (open?.phase !== 'taken' || open.snapshot !== held.workflow.state.snapshot) return undefined;
     if (held.workflow.state.keepsFailure) {
+      const unproven = [...open.changed.map(({ name }) => name), ...open.added];
+      await held.update({ checkpoints: { last, open: { ...open, unproven } } });
       await this.close(run, held, { isOutdated: false });
       return 'The stack was not rolled back, and some services may be stopped. Run "incus stack rollback", or apply again. A further update replaces the rollback point';
     }
