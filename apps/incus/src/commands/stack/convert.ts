@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
-import type { ApplyName, ApplyPlan } from '@incus/api/server/apply.js';
+import type { ApplyChange, ApplyName, ApplyPlan, ApplyStep } from '@incus/api/server/apply.js';
 import { isHostDataDisk, type Stack } from '@incus/api/server/stack.js';
 import { STACK_DATA_EXTENSION } from '@incus/api/server/stack-data.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
@@ -44,10 +44,9 @@ they are, and later applies keep the volume. Run it on the server, as a user who
     const steps = new ApplySteps(client);
     const stopped: string[] = [];
     const beforeFill = async ({ changes }: ApplyPlan): Promise<string[]> => {
-      const stopping = changes.filter((change) => change.steps.some(({ type }) => type === 'stop'));
+      const stopping = changes.filter((change) => stopOf(change) !== undefined);
       for (const { fill } of input.described) if (fill !== undefined) await requireNoOtherWriter(client, stack, fill.source, stopping);
-      for (const step of changes.toReversed().flatMap((change) => change.steps)) {
-        if (step.type !== 'stop') continue;
+      for (const step of changes.toReversed().flatMap((change) => stopOf(change) ?? [])) {
         stopped.unshift(step.url);
         await steps.take(step);
       }
@@ -62,6 +61,9 @@ they are, and later applies keep the volume. Run it on the server, as a user who
     }
   },
 });
+
+/** A rebuild stops its instance by itself, so then only the undo has such a step. */
+const stopOf = ({ steps, undo }: ApplyChange): ApplyStep | undefined => [...steps, ...undo].find(({ type }) => type === 'stop');
 
 async function requireOnServer(client: IncusClient, { name, services }: Stack): Promise<void> {
   if (services.length === 0) throw new Error(`Stack ${quote(name)} is down. Run "incus stack up" first`);
