@@ -6,6 +6,7 @@ import { getProject } from '@incus/db/repositories/projects/projects.repository.
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { ConfirmedMs } from '@incus/base/clock.js';
+import { imagesOfAllServices } from '@incus/db/repositories/images/service-images.js';
 import { Log } from '../../core/log.js';
 import type { Loop } from '../../core/loop.js';
 import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
@@ -81,8 +82,10 @@ export class ImageSweeper {
 
 function expiredImages(view: View, nowMs: ConfirmedMs): ImageRecord[] {
   const serverDays = new ServerConfigValues(readServerConfig(view)).int('images.remote_cache_expiry');
+  // A service needs its image for fresh root disks and backups.
+  const inUse = imagesOfAllServices(view);
   return listImages(view, { project: undefined }).filter((image) => {
-    if (!image.cached) return false;
+    if (!image.cached || inUse.has(`${image.project}/${image.fingerprint}`)) return false;
     const own = getProject(view, image.project).config['images.remote_cache_expiry'] ?? '';
     const days = own === '' ? serverDays : Number(own);
     return days > 0 && Date.parse(image.lastUsedAt ?? image.uploadedAt) + days * DAY_MS <= nowMs;

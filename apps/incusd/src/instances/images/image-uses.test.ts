@@ -2,6 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { SERVICE_KEY } from '@incus/api/server/stack.js';
 import { ImagesSlice, METADATA, sha256, unified } from '../../../../../test/fixtures/images-slice.js';
 import { ImageSource } from './image-source.port.js';
 import { ImageSweeper } from './image-sweeper.js';
@@ -127,5 +128,23 @@ describe('sweeper', () => {
     await sweeper.expire(confirmed(Date.parse('2026-01-11T00:00:00Z')));
     expect(slice.files()).toEqual([sha256(kept)]);
     expect(existsSync(join(slice.dir, 'images', sha256(kept)))).toBe(true);
+  });
+
+  test('keeps the cached image of a service', async () => {
+    const body = unified('service');
+    await slice.outcome(await slice.upload(body));
+    await slice.store.transaction(async (tx) => {
+      tx.run("UPDATE images SET cached = 1, last_use_date = '2026-01-01 00:00:00+00:00'");
+      tx.run(
+        "INSERT INTO instances (id, node_id, name, architecture, type, creation_date, description, project_id) VALUES (1, 1, 'c', 2, 0, '2026-01-01T00:00:00Z', '', 1)",
+      );
+      tx.run(
+        "INSERT INTO instances_config (id, instance_id, key, value) VALUES (1, 1, ?, 'web'), (2, 1, 'volatile.base_image', ?)",
+        SERVICE_KEY,
+        sha256(body),
+      );
+    });
+    await slice.app.nest.get(ImageSweeper).expire(confirmed(Date.parse('2026-02-01T00:00:00Z')));
+    expect(slice.files()).toEqual([sha256(body)]);
   });
 });
