@@ -2,6 +2,7 @@ import { notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { serviceNameOf } from '../projects/sets/stack-layout.js';
 import type { Service } from '../projects/sets/stack-services.js';
+import { isMeantToRun } from '../instances/core/meant-to-run.js';
 
 /** @param names Empty: all. @throws Fault `not-found` */
 export function namedServices(all: readonly Service[], names: readonly string[]): Service[] {
@@ -21,8 +22,7 @@ export function withDependencies(all: readonly Service[], chosen: readonly Servi
 export function withFollowers(all: readonly Service[], chosen: readonly Service[]): Service[] {
   const restarted = new Set(chosen.map(({ object }) => object.name));
   for (const { object, instance } of all) {
-    const runs = instance.config['volatile.last_state.power'] === 'RUNNING';
-    if (runs && object.restarts_with.some((name) => restarted.has(name))) restarted.add(object.name);
+    if (isMeantToRun(instance) && object.restarts_with.some((name) => restarted.has(name))) restarted.add(object.name);
   }
   return all.filter(({ object }) => restarted.has(object.name));
 }

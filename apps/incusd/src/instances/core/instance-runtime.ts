@@ -402,7 +402,11 @@ export class InstanceRuntime {
 
   /** Whether it runs, or is being started. */
   isActive(id: number): boolean {
-    return this.isRunning(id) || ['start', 'restart'].includes(this.activities.get(id) ?? '');
+    return this.isRunning(id) || this.isStarting(id);
+  }
+
+  isStarting(id: number): boolean {
+    return ['start', 'restart'].includes(this.activities.get(id) ?? '');
   }
 
   /** Whether it runs, or an activity is under way that may have read its configuration to start it. */

@@ -7,6 +7,7 @@ import { StoreOf } from '../../core/store.port.js';
 import { resourcesOf } from '../core/instance-resources.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { isStartProtected } from '../core/security-keys.js';
+import { isMeantToRun } from '../core/meant-to-run.js';
 import { InstanceRestartService } from './instance-restart.service.js';
 import { InstanceStopService } from './instance-stop.service.js';
 import { ownStopMs } from './power-actions.js';
@@ -88,7 +89,7 @@ export class SharedNetworkRestarts {
     if (ownerRun === undefined || this.runtime.isHostStopping || isStartProtected(instance)) return false;
     const run = this.runs.get(id);
     if (run !== undefined) return run.order < ownerRun.order;
-    return this.interrupted.has(id) && expandedConfig['volatile.last_state.power'] === 'RUNNING';
+    return this.interrupted.has(id) && isMeantToRun(instance);
   }
 
   private restart(given: InstanceRecord, ownerId: number): Promise<void> {

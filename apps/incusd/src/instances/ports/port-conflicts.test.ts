@@ -15,8 +15,14 @@ const [OLD, NEW] = [publisher('old', 'tcp:0.0.0.0:80'), publisher('new', 'tcp:12
 const conflicts = (facts: Partial<PortFacts<Publisher>> = {}): PortConflicts<Publisher> =>
   new PortConflicts({
     servesDhcp: () => false,
-    ...{ instancesOf: () => [OLD], hostPorts: async () => [bound('::', 80)], isRunning: async () => true },
-    ...{ isPruned: () => false, mayFollow: () => false, isDescribed: () => true, isVisible: () => true, ...facts },
+    instancesOf: () => [OLD],
+    hostPorts: async () => [bound('::', 80)],
+    isRunning: async () => true,
+    isPruned: () => false,
+    mayFollow: () => false,
+    isDescribed: () => true,
+    isVisible: () => true,
+    ...facts,
   });
 
 test('the port of a service that was renamed in the file needs pruning', async () => {

@@ -54,8 +54,7 @@ export class WriterHolds implements VolumeWriters {
   }
 
   isStarting(id: number): boolean {
-    const activity = this.runtime.activity(id);
-    return activity === 'start' || activity === 'restart';
+    return this.runtime.isStarting(id);
   }
 
   frozen<T>({ caller, writers, locked = [], timeoutMs = LOCK_TIMEOUT_MS, targets = [] }: Hold, work: () => Promise<T>): Promise<T> {

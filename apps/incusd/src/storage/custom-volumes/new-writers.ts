@@ -24,7 +24,7 @@ export class NewWriters {
     if (reading !== undefined) await untilStalled(reading.disks, reading.ended);
   }
 
-  /** For a start that takes the volume's lock in `work`. The holder of that lock must not wait for the instance meanwhile. */
+  /** Records that a start waits for the volume's lock, so that a snapshot does not wait for that start. */
   async whileQueued(volume: Volume, instanceId: number, work: () => Promise<void>): Promise<void> {
     const key = `${volume.id}/${instanceId}`;
     this.queued.add(key);

@@ -39,9 +39,16 @@ const HOOK_ADVICE = 'Run it in the entrypoint, or in a service that others wait 
 const HOST_ADVICE = 'Each container has its own namespaces. Remove it, or run the program on the host';
 
 const ADVICE: Readonly<Record<string, string>> = {
-  ...{ use_api_socket: SOCKET_ADVICE, gpus: GPU_ADVICE, runtime: GPU_ADVICE },
-  ...{ pre_start: HOOK_ADVICE, post_start: HOOK_ADVICE, pre_stop: 'Handle the stop signal in the entrypoint' },
-  ...{ ipc: HOST_ADVICE, pid: HOST_ADVICE, uts: HOST_ADVICE, cgroup: HOST_ADVICE },
+  use_api_socket: SOCKET_ADVICE,
+  gpus: GPU_ADVICE,
+  runtime: GPU_ADVICE,
+  pre_start: HOOK_ADVICE,
+  post_start: HOOK_ADVICE,
+  pre_stop: 'Handle the stop signal in the entrypoint',
+  ipc: HOST_ADVICE,
+  pid: HOST_ADVICE,
+  uts: HOST_ADVICE,
+  cgroup: HOST_ADVICE,
   userns_mode: 'Remove it: mounts show the owners that the host has. For the root user of the host, set "privileged"',
   external_links: 'Put both services on an external network, and use "aliases" there',
   blkio_config: 'Set limits.read and limits.write on a disk below x-incus.devices',
