@@ -173,6 +173,14 @@ describe('flow control', () => {
     ).toEqual([[2, 3]]);
   });
 
+  test('a single server keeps few applied entries in memory, and reads the others for its first follower', () => {
+    const machine = leader({ voters: [1], options: { ...options, memoryBytesMax: 4000 } });
+    for (let n = 0; n < 10; n++) machine.propose('x'.repeat(68));
+    machine.step({ kind: 'change', proposalId: 9n, change: { kind: 'add-learner', member: id(2) } });
+    machine.hear(2, 1, { kind: 'append-accepted', match: 1, round: 0 });
+    expect(machine.fetches).toMatchObject([{ member: '2', from: 2 }]);
+  });
+
   test('the lost end of a pipeline is noticed by heartbeats', () => {
     const group = new Group({ voters: [1, 2] }).elect(1);
     group.isolate(2);

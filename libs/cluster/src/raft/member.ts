@@ -230,7 +230,9 @@ export class Member {
     if (index <= this.applied) return;
     this.applied = index;
     const { log } = this;
-    log.evict(this.options.memoryBytesMax, this.applied);
+    // Applied entries serve followers, so a single server keeps few.
+    const isAlone = this.membership.voters.length + this.membership.learners.length === 1;
+    log.evict(this.options.memoryBytesMax / (isAlone ? 16 : 1), this.applied);
     this.takeSnapshotBeyond(this.options.snapshotEveryBytes);
   }
 
