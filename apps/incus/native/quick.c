@@ -409,7 +409,8 @@ int main(int argc, char **argv) {
     JSValue global = JS_GetGlobalObject(js);
     JS_SetPropertyStr(js, global, "host", new_host(js, argc - 4, argv + 4));
     JSValue code = JS_ReadObject(js, bytes, (size_t)file.st_size, JS_READ_OBJ_BYTECODE);
-    if (JS_IsException(code) || JS_IsException(JS_EvalFunction(js, code))) broken(js);
+    /* The second reference keeps QuickJS from freeing the code that has run, which takes a tenth of a short command. */
+    if (JS_IsException(code) || JS_IsException(JS_EvalFunction(js, JS_DupValue(js, code)))) broken(js);
     JSValue turn = JS_GetPropertyStr(js, global, "turn");
     for (;;) {
         int done;

@@ -55,6 +55,8 @@ export async function resolveImage(cli: Cli, target: IncusClient, instanceRemote
   }
   const server = image.remote === instanceRemote ? target : await cli.imageServer(image.remote);
   const alias = (await ifFound(server.get<ImageAliasesEntry>(path`/1.0/images/aliases/${image.name}`)))?.value;
+  if (server === target && alias?.type)
+    return { source: { ...imageSource, fingerprint: alias.target }, type: alias.type, addresses: undefined };
   const { value: found } = await server.get<Image>(path`/1.0/images/${alias?.target ?? image.name}`);
   if (await sameServer(target, server))
     return { source: { ...imageSource, fingerprint: found.fingerprint }, type: found.type, addresses: undefined };

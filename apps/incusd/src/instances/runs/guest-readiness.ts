@@ -86,7 +86,7 @@ export class GuestReadiness {
       lack = await Promise.race([probe().catch(messageOf), givenUp.then(() => before)]);
       const waitedMs = performance.now() - beganMs;
       if (lack === undefined || waitedMs >= limitMs) break;
-      await Promise.race([clock.sleep(Math.min(Math.max(waitedMs / 8, PAUSE_MS.min), PAUSE_MS.max)), givenUp]);
+      await Promise.race([clock.sleep(Math.min(Math.max(waitedMs / 16, PAUSE_MS.min), PAUSE_MS.max)), givenUp]);
     }
     return lack;
   }
