@@ -1,10 +1,9 @@
 /** `npm run bench:forks [-- --count 20 --mib 1024 --rounds 5]`: forks of a running container on btrfs, beside as many launches. */
-import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { root } from '../../tools/test/place.mjs';
 import { Daemon, inParallel, median, timed } from './bench-daemon.mjs';
-import { launch, useBtrfs } from './full-server.mjs';
+import { launch, prepareLaunches } from './full-server.mjs';
 import { untilQuiet } from './rest.mjs';
 import { conditionsWhenQuiet, writeResult } from './result-files.mjs';
 
@@ -24,11 +23,7 @@ const deleteAll = () => inParallel(names, 4, (name) => daemon.incus(['delete', '
 
 await daemon.start();
 try {
-  await daemon.addPool();
-  await daemon.addBridge();
-  execFileSync(process.execPath, [join(root, 'tools/busybox-image.mjs'), daemon.dir]);
-  await daemon.importImage(join(daemon.dir, 'image.tar.xz'), 'tiny');
-  await useBtrfs(daemon);
+  await prepareLaunches(daemon);
   await daemon.incus(['launch', 'tiny', 'parent']);
   const fill = `printf '%032d\\n' 1 >/etc/machine-id; for n in $(seq ${values.mib}); do head -c 1048576 /dev/urandom >/data$n; done; sync`;
   await daemon.incus(['exec', 'parent', '--', 'sh', '-ec', fill]);

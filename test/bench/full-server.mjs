@@ -1,6 +1,9 @@
 /** A server with hundreds of running BusyBox containers on btrfs and one bridge: the sections `running` and `running-1000` of run.mjs. */
+import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { root } from '../../tools/test/place.mjs';
 import { inParallel, median, timed } from './bench-daemon.mjs';
 import { processorAtRest, untilQuiet } from './rest.mjs';
 
@@ -55,8 +58,17 @@ export async function fullServer(daemons, { compare, record }, withMany) {
   growth('memory for one container', memoryMiB(ours) * share, memory[0]);
 }
 
+/** Gives a new daemon a bridge, a btrfs pool and the BusyBox image `tiny`. @param {Daemon} daemon */
+export async function prepareLaunches(daemon) {
+  await daemon.addPool();
+  await daemon.addBridge();
+  execFileSync(process.execPath, [join(root, 'tools/busybox-image.mjs'), daemon.dir]);
+  await daemon.importImage(join(daemon.dir, 'image.tar.xz'), 'tiny');
+  await useBtrfs(daemon);
+}
+
 /** Also unpacks the image there. @param {Daemon} daemon */
-export async function useBtrfs(daemon) {
+async function useBtrfs(daemon) {
   await daemon.incus(['storage', 'create', 'btrfs', 'btrfs', 'size=10GiB']);
   await daemon.incus(['profile', 'device', 'set', 'default', 'root', 'pool=btrfs']);
   await firstCommand(daemon);

@@ -8,7 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { stockClient70, stockDaemon70 } from '../../tools/debian.mjs';
 import { root } from '../../tools/test/place.mjs';
 import { Daemon, timed } from './bench-daemon.mjs';
-import { launch, useBtrfs } from './full-server.mjs';
+import { launch, prepareLaunches } from './full-server.mjs';
 import { conditionsWhenQuiet } from './result-files.mjs';
 
 const REST_MS = 60_000;
@@ -35,11 +35,7 @@ print('first scrape after a minute at rest, beside stock', 'ms', ours.scrapeMs, 
 async function measure(daemon, restMs) {
   await daemon.start();
   try {
-    await daemon.addPool();
-    await daemon.addBridge();
-    execFileSync(process.execPath, [join(root, 'tools/busybox-image.mjs'), daemon.dir]);
-    await daemon.importImage(join(daemon.dir, 'image.tar.xz'), 'tiny');
-    await useBtrfs(daemon);
+    await prepareLaunches(daemon);
     const launches = await launch(daemon, 0, Number(count));
     await pause(restMs);
     return { ...launches, scrapeMs: await timed(() => daemon.call('GET', '/1.0/metrics')) };
