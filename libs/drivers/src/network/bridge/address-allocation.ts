@@ -4,6 +4,7 @@ import { contains, eui64Address, formatIp, nthAddress, parseIp, type IpAddress, 
 import { hostFileName, parseHostLine } from './dnsmasq-hosts.js';
 import type { DnsmasqPaths } from './dnsmasq-args.js';
 import type { NicReservation } from '../driver.js';
+import type { LeaseReader } from './lease-reader.js';
 import { parseLeaseFile } from './leases.js';
 import { parseRange, type IpRange } from '../config/network-rules.js';
 import { unlessMissing } from '../links/link-files.js';
@@ -67,10 +68,10 @@ export interface NetworkAddresses {
   readonly leases: ReturnType<typeof parseLeaseFile>['leases'];
 }
 
-export async function readAddresses(paths: Pick<DnsmasqPaths, 'hosts' | 'leases'>): Promise<NetworkAddresses> {
+export async function readAddresses(paths: Pick<DnsmasqPaths, 'hosts'>, leaseFile: LeaseReader): Promise<NetworkAddresses> {
   const names = await orNothing(readdir(paths.hosts), []);
   const reserved = await Promise.all(names.map(async (name) => [name, await readReservation(paths, name)] as const));
-  return { reserved: new Map(reserved), leases: parseLeaseFile(await orNothing(readFile(paths.leases, 'utf8'), '')).leases };
+  return { reserved: new Map(reserved), leases: parseLeaseFile(await leaseFile.whole()).leases };
 }
 
 /** Reads the reservation in one hosts file, which may be missing. A network can have thousands, so this reads no others. */
@@ -83,7 +84,8 @@ const NEARLY_FULL = 16;
 /** Whether dnsmasq has no IPv4 address left for a MAC address. */
 export async function isRangeFull(
   settings: BridgeSettings,
-  paths: Pick<DnsmasqPaths, 'hosts' | 'leases'>,
+  paths: Pick<DnsmasqPaths, 'hosts'>,
+  leaseFile: LeaseReader,
   hwaddr: string,
 ): Promise<boolean> {
   const { ipv4 } = settings;
@@ -91,9 +93,9 @@ export async function isRangeFull(
   const configured = rangesOf(settings, 4);
   const ranges = configured.length > 0 ? configured : [{ start: nthAddress(ipv4.subnet, 2).value, end: nthAddress(ipv4.subnet, -2).value }];
   const size = ranges.reduce((sum, { start, end }) => sum + Number(end - start) + 1, 0);
-  const leaseCount = (await orNothing(readFile(paths.leases, 'utf8'), '')).match(/^\d+ \S+ \d+\./gm)?.length ?? 0;
+  const leaseCount = (await leaseFile.whole()).match(/^\d+ \S+ \d+\./gm)?.length ?? 0;
   if (size - leaseCount > NEARLY_FULL) return false;
-  const { reserved, leases } = await readAddresses(paths);
+  const { reserved, leases } = await readAddresses(paths, leaseFile);
   const holders = [...leases, ...[...reserved.values()].map((host) => ({ hwaddr: host.hwaddr, address: host.ipv4 ?? '' }))];
   const taken = holders.filter((one) => one.hwaddr !== hwaddr.toLowerCase()).flatMap(({ address }) => parseIp(address) ?? []);
   return new Set([ipv4.gateway.address, ...taken].filter((one) => isValid(one, ipv4, ranges)).map(formatIp)).size >= size;

@@ -134,7 +134,7 @@ export class BridgeDriver implements NetworkDriver {
       const settings = bridgeSettings(network.name, network.config);
       if (!usesDnsmasq(settings)) return { ipv4: nic.ipv4, ipv6: nic.ipv6 };
       const isFixed = nic.ipv4 !== undefined || nic.ipv6 !== undefined;
-      const there = isFixed ? await readAddresses(this.host.paths(network.name)) : undefined;
+      const there = isFixed ? await readAddresses(this.host.paths(network.name), this.host.dnsmasq(network.name).leaseFile) : undefined;
       const own = there !== undefined && nic.yields === true ? yielded(nic, there) : nic;
       const [pinned = own] = await this.pin(network.name, settings, [own]);
       // An instance that is started or changed takes its fixed address from a stopped copy.
@@ -173,12 +173,13 @@ export class BridgeDriver implements NetworkDriver {
   async addressLack({ name, config }: NetworkSpec, nic: NicReservation): Promise<string | undefined> {
     const settings = bridgeSettings(name, config);
     if (settings.ipv4?.dhcp !== true || nic.config?.['ipv4.address'] === 'none') return undefined;
-    if (nic.ipv4 !== undefined || !(await isRangeFull(settings, this.host.paths(name), nic.hwaddr))) return undefined;
+    if (nic.ipv4 !== undefined || !(await isRangeFull(settings, this.host.paths(name), this.host.dnsmasq(name).leaseFile, nic.hwaddr)))
+      return undefined;
     return `All addresses of network "${name}" are leased. Widen its ipv4.dhcp.ranges or its subnet, or delete instances`;
   }
 
   givenAddresses({ name, config }: NetworkSpec, nic: NicReservation): string[] {
-    const { leases } = parseLeaseFile(this.host.leaseFileNow(name));
+    const { leases } = parseLeaseFile(this.host.dnsmasq(name).leaseFile.latest());
     const neighbours = neighboursOn(name, readText('/proc/net/arp') ?? '');
     const { given, unconfirmed } = judgeAddresses(bridgeSettings(name, config), nic, leases, neighbours);
     for (const address of unconfirmed) askNeighbour(address);
@@ -216,7 +217,7 @@ export class BridgeDriver implements NetworkDriver {
   /** Picks addresses for the NICs that are pinned to one. The hosts files are read only if there are such NICs. */
   private async pin(name: string, settings: BridgeSettings, nics: readonly NicReservation[]): Promise<NicReservation[]> {
     if (!nics.some((nic) => (nic.pin ?? []).length > 0)) return [...nics];
-    const there = await readAddresses(this.host.paths(name));
+    const there = await readAddresses(this.host.paths(name), this.host.dnsmasq(name).leaseFile);
     const reserved = new Map(there.reserved);
     const remember = (nic: NicReservation): void => {
       const before = reserved.get(hostFileName(nic));

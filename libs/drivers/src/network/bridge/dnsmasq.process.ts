@@ -16,7 +16,7 @@ import { ifPresent } from '../../host/files/if-present.js';
 import { type DnsmasqPaths, projectArgs } from './dnsmasq-args.js';
 import { makeDirectory, readText, replaceChanged, replaceDirectory, replaceFile } from './dnsmasq-files.js';
 import { nicsIn, parseHostLine, servedNames } from './dnsmasq-hosts.js';
-import { LeaseWatch } from './lease-watch.js';
+import { LeaseReader, LeaseWatch } from './lease-reader.js';
 import { parseLeaseFile } from './leases.js';
 import { macTags, type NamedNic, projectNames, projectOptions, type Tenancy, tenancyOf } from './project-names.js';
 
@@ -54,6 +54,10 @@ export interface DnsmasqWanted {
  * about ten of them. The thread pool would add a millisecond.
  */
 export class DnsmasqProcess {
+  readonly leaseFile = new LeaseReader(
+    () => readText(this.paths.leases) ?? '',
+    () => this.isWorking(),
+  );
   /** When this daemon last sent a SIGHUP, by `performance.now()`. Undefined before the first one. */
   private toldMs: number | undefined;
   private due: NodeJS.Timeout | undefined;
@@ -122,16 +126,15 @@ export class DnsmasqProcess {
       this.dropProjects();
       return false;
     }
-    const read = (): string => readText(this.paths.leases) ?? '';
     if (this.leases === undefined) replaceChanged(this.paths.macTags, macTags());
     this.leases ??= new LeaseWatch(
       this.paths.leases,
-      read,
+      this.leaseFile,
       (text) => void (this.writeProjectNames(this.served?.settings ?? settings, text) && this.reloadSoon()),
       (error) => this.warn(`Failed to update the DNS names of instances: ${messageOf(error)}`),
     );
     const optionsChanged = replaceChanged(this.paths.projectOptions, projectOptions(this.nics, settings));
-    return this.writeProjectNames(settings, read()) || optionsChanged;
+    return this.writeProjectNames(settings, this.leaseFile.latest()) || optionsChanged;
   }
 
   private writeProjectNames(settings: BridgeSettings, leaseFile: string): boolean {
@@ -263,6 +266,11 @@ export class DnsmasqProcess {
     }
     if (readText(this.paths.raw) === undefined) return undefined;
     return processesNamed(PROGRAM).find(({ argv }) => this.isOurs(argv));
+  }
+
+  private isWorking(): boolean {
+    const running = this.find();
+    return running !== undefined && /\) [RD] /.test(readText(`/proc/${running.pid}/stat`) ?? '');
   }
 
   private isOurs(argv: readonly string[]): boolean {

@@ -19,11 +19,9 @@ import { BridgeOwnership } from './bridge-ownership.js';
 import { setInterfaceSysctls } from './bridge-sysctls.js';
 import { type LeaseHolder, releaseLeases } from './dhcp-release.js';
 import { dnsmasqArgs, type DnsmasqPaths, type DnsmasqUser } from './dnsmasq-args.js';
-import { readText } from './dnsmasq-files.js';
 import { DnsmasqProcess, type DnsmasqWanted } from './dnsmasq.process.js';
 import { convergeExternal, removeExternal } from './external-interfaces.js';
 import type { HostBridge } from './host-bridge.js';
-import { wholeLeaseFile } from './lease-watch.js';
 import { LinuxBridge } from './linux-bridge.js';
 import { hasOvsBridge, OvsBridge } from './ovs-bridge.js';
 
@@ -129,17 +127,8 @@ export class ManagedBridges {
     return running === undefined ? [] : [running];
   }
 
-  /** It is empty or cut off while dnsmasq writes it. */
-  leaseFileNow(name: string): string {
-    return readText(this.paths(name).leases) ?? '';
-  }
-
   leaseFile(name: string): Promise<string> {
-    const isWorking = ({ pid }: ProcessIdentity): boolean => /\) [RD] /.test(readText(`/proc/${pid}/stat`) ?? '');
-    return wholeLeaseFile(
-      () => this.leaseFileNow(name),
-      () => this.helpers(name).some(isWorking),
-    );
+    return this.dnsmasq(name).leaseFile.whole();
   }
 
   async endLeases(name: string, { ipv4, ipv6 }: BridgeSettings, holder: LeaseHolder): Promise<void> {
