@@ -18,6 +18,8 @@ import { WarningsService } from '../../core/warnings/warnings.service.js';
 import type { AclEnforcer } from '../../networks/acls/acl-enforcer.js';
 import { nicEgress } from '../../networks/nics/nic-egress.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
+import { attachedNics } from '../devices/nic/nic-selectors.js';
+import { hostNameOf } from '../devices/nic/nic-specs.js';
 import { LiveUpdate } from '../update/live-update.service.js';
 import { GatewayKeeper } from './gateway-keeper.js';
 
@@ -73,8 +75,11 @@ export class EgressReconciler implements AclEnforcer {
   }
 
   /** Empty unless the instance still has an earlier list, or none. */
-  problemOf({ project, name }: InstanceRecord): string {
+  problemOf(instance: InstanceRecord): string {
+    const { project, name } = instance;
     const failure = this.failures.all.find((one) => one.project === project && one.name === name);
+    if (this.portsOf(instance).some((port) => this.keeper.closedPorts.has(port)))
+      return `All traffic is blocked until the egress list can be applied: ${failure?.reason ?? 'Instance is busy'}`;
     return failure === undefined ? '' : notApplied(failure.reason);
   }
 
@@ -92,13 +97,37 @@ export class EgressReconciler implements AclEnforcer {
     const attached = new Set((await this.keeper.gateway.guests()).map((guest) => guest.instanceKey));
     const wasInUse = this.isInUse;
     this.isInUse = attached.size > 0 || this.store.readNow(hasEgressLists);
-    if (!this.isInUse && !wasInUse) return;
+    if (!this.isInUse && !wasInUse) return this.keeper.closedPorts.set([]);
     const concerned = this.store.readNow((view) => this.concerned(view, attached));
+    // The first pass must not open a port that the previous daemon has closed.
+    await this.closeUnlisted((id) => !wasInUse || this.runtime.isBusy(id) || this.warned.has(id));
     await Promise.all([this.keeper.check(), ...concerned.map((instance) => this.reconcileOne(instance))]);
+    await this.closeUnlisted((id) => this.warned.has(id));
     await this.keeper.check();
     this.failures.keepOnly(concerned.map(objectOf));
     for (const id of this.warned) if (!concerned.some((one) => one.id === id)) this.resolveWarning(id);
     if (this.warned.size > 0) this.passes.after(RETRY_MS);
+  }
+
+  /** Blocks the NICs of these instances that need a list and have none yet. A failure must not keep the lists from the others. */
+  private async closeUnlisted(isWaiting: (id: number) => boolean): Promise<void> {
+    const listed = new Set((await this.keeper.gateway.guests()).map(({ hostName }) => hostName));
+    const waiting = this.store.readNow((view) =>
+      instancesWithEgress(view)
+        .filter((id) => isWaiting(id) && this.runtime.isRunning(id))
+        .flatMap((id) => findInstanceById(view, id) ?? []),
+    );
+    const ports = waiting.flatMap((instance) => this.portsOf(instance)).filter((port) => !listed.has(port));
+    await this.keeper.closedPorts.set(ports).catch((err: unknown) => {
+      this.log.error({ err }, 'could not block or unblock the NICs that wait for an egress list');
+      this.passes.after(RETRY_MS);
+    });
+  }
+
+  /** The row has the names only after a start, and the runtime only for a start by this daemon. */
+  private portsOf(instance: InstanceRecord): string[] {
+    const applied = this.runtime.applied(instance.id)?.nics.map(({ hostName }) => hostName);
+    return applied ?? attachedNics(instance.expandedDevices).map(([device, nic]) => hostNameOf(instance, device, nic));
   }
 
   /** The instances that need a list, also while they start, and those that still have one. */

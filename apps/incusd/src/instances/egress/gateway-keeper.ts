@@ -9,6 +9,7 @@ import { serverConfigNow } from '@incus/db/repositories/server/server-config.rep
 import type { Store } from '@incus/db/store/store.js';
 import { ownIpv4Addresses } from '@incus/drivers/host/network/host-addresses.js';
 import { formatCidr, networkOf, parseSubnet } from '@incus/drivers/network/addresses/ip-address.js';
+import { ClosedPorts } from '@incus/drivers/network/egress/closed-ports.js';
 import { type EgressGateway, egressGatewayOf } from '@incus/drivers/network/egress/egress-gateway.js';
 import type { GatewaySettings } from '@incus/drivers/network/egress/gateway-config.js';
 import { Settings } from '../../core/config/settings.js';
@@ -26,6 +27,7 @@ const WARNING = { kind: 'egressGatewayDown' } as const;
 @Injectable()
 export class GatewayKeeper {
   readonly gateway: EgressGateway;
+  readonly closedPorts: ClosedPorts;
   private readonly repairs = new Loop(
     () => this.repair(),
     (err) => this.log.error({ err }, 'could not check the egress gateway'),
@@ -46,6 +48,7 @@ export class GatewayKeeper {
     @Inject(WarningsService) private readonly warnings: WarningsService,
     @Log private readonly log: Log,
   ) {
+    this.closedPorts = new ClosedPorts(settings.paths.run);
     this.gateway = egressGatewayOf(settings.paths.run);
     this.gateway.settings = () => this.settings();
   }
