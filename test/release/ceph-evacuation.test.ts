@@ -62,6 +62,24 @@ test('the files of a stopped container can be read right after its move', () => 
   }
 });
 
+test('a fork gets a copy of a volume, which is deleted with it on any member', async () => {
+  const { daemon } = cluster.member(0);
+  cluster.incus('storage volume create shared data');
+  cluster.incus('storage volume attach shared data c1 data /data');
+  cluster.incus('exec c1 -- sh -c', 'echo parent >/data/file');
+  daemon.ok(['fork', 'c1', 'f1', 'f2', '--no-start'], { client: 'ours' });
+  cluster.incus('exec c1 -- sh -c', 'echo later >/data/file');
+  // The volumes of these two stay with m0.
+  for (const name of ['f1', 'f2']) cluster.incus(`move ${name} --target m1`);
+  daemon.ok(['fork', 'f2', 'f3'], { client: 'ours' });
+  expect(cluster.incus('exec f3 -- cat /data/file')).toBe('parent');
+  for (const name of ['f1', 'f2', 'f3', 'c1']) cluster.incus(`delete --force ${name}`);
+  cluster.incus('storage volume delete shared data');
+  expect(cluster.incus('storage volume list shared --format csv')).not.toContain('custom');
+  await Promise.all([mappings(0, 0), mappings(1, 0)]);
+  expect(await cluster.ceph.blocklist()).toEqual([]);
+});
+
 test('an evacuation continues after a crash of the source, and leaves one mapping', async () => {
   const { daemon } = cluster.member(0);
   expect(await evacuate(() => daemon.crash())).toBe(1);

@@ -24,6 +24,13 @@ incus exec web2 -- sh -c 'echo new >>/uploads/file'
 is "$(incus exec web1 -- cat /uploads/file | xargs)" 'old new'
 echo 'passed: two containers share a volume'
 
+incus fork web1 trial
+incus exec trial -- sh -c 'echo forked >>/uploads/file'
+is "$(incus exec trial -- cat /uploads/file | xargs)" 'old new forked'
+incus delete --force trial
+is "$(incus storage volume list shared --format csv -c n)" uploads
+echo 'passed: a fork has its own copy of a volume'
+
 incus config device add web1 direct disk source=cephfs:suite/incus/custom/default_uploads path=/direct
 is "$(incus exec web1 -- cat /direct/file | xargs)" 'old new'
 echo 'passed: a container mounts a directory without a pool'

@@ -38,6 +38,12 @@ for kind in $KINDS; do
   incus storage volume create "$kind" data size=50MiB
   incus storage volume attach "$kind" data c1 /data
   incus exec c1 -- sh -c 'echo three >/data/file'
+  incus fork c1 f1 f2
+  incus exec f1 -- sh -c 'echo forked >/data/file'
+  incus delete --force f1
+  is "$(incus exec f2 -- cat /root/kept /data/file | xargs)" 'one three'
+  incus delete --force f2
+  is "$(incus storage volume list "$kind" --format csv | grep -c ^custom)" 1
   # Containers outlive their daemon.
   kill -9 "$daemon"
   incusd --logfile /mnt/log --verbose &

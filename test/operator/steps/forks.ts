@@ -14,7 +14,6 @@ function putFork(world: World, parent: Instance, name: string): void {
     const key = get(parent.disks, disk);
     const source = world.volumes[key];
     if (source === undefined) continue;
-    requireThat(source.pool !== SHARED_POOL, 'volumes in local pools');
     if (!(key in copies)) {
       const volume = { ...source, name: `${name}-${disk}`, snapshots: {}, hints: {} };
       putVolume(world, volume);
@@ -33,7 +32,12 @@ export const FORK_STEPS: Record<string, StepKind> = {
     weight: 3,
     route: `POST ${INSTANCE}/x-forks`,
     choose(choice) {
-      const from = choice.instance(({ disks }) => Object.values(disks).every((key) => choice.world.volumes[key]?.pool !== SHARED_POOL));
+      // The model lacks the marks of copies in shared pools. A real VM is empty here, so its fork would wait for an agent.
+      const suits = ({ type, disks }: Instance): boolean =>
+        (type === 'container' || !choice.host.isReal) &&
+        Object.values(disks).every((key) => choice.world.volumes[key]?.pool !== SHARED_POOL);
+      const from = choice.instance(suits);
+      requireThat(suits(from), 'an instance whose fork the model knows');
       const drawn = [...new Set([choice.instancePlace().name, choice.instancePlace().name])];
       const free = drawn.filter((name) => !(instanceKey({ ...from, name }) in choice.world.instances));
       const names = free.length > 0 ? free : drawn;

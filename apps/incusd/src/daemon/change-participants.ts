@@ -12,6 +12,8 @@ import { REPLICAS } from '../protection/replication/replicas.participant.js';
 import { DependentRemoval } from '../storage/dependents/dependent-removal.js';
 import { DependentRestores } from '../storage/dependents/dependent-restores.js';
 import { dependentVolumes } from '../storage/dependents/dependents.participant.js';
+import { forkCopies } from '../storage/dependents/fork-copies.participant.js';
+import { ForkCopyRemoval } from '../storage/dependents/fork-copy-removal.js';
 import { SNAPSHOTS } from '../storage/snapshots/snapshots.participant.js';
 import { HISTORY } from '../monitoring/usage-history/history.participant.js';
 import { GROUP_ROLES } from '../identity/groups/roles.participant.js';
@@ -24,6 +26,7 @@ export const changeParticipants = (nest: INestApplication): Participant[] => [
   SNAPSHOTS,
   EXPORTS,
   dependentVolumes(nest.get(DependentRemoval), nest.get(DependentRestores)),
+  forkCopies(nest.get(ForkCopyRemoval)),
   instanceDevices(nest.get(InstanceDevices)),
   instanceLogs(nest.get(InstanceLogs)),
   MESH_PORTS,

@@ -206,6 +206,7 @@ import { ForkInstant } from './forks/fork-instant.js';
 import { ForkPlanner } from './forks/fork-planner.js';
 import { ForkWorkflow } from './forks/fork-workflow.js';
 import { ForkWriter } from './forks/fork-writer.js';
+import { VmIdentities } from './forks/vm-identities.js';
 import { ForksController } from './forks/forks.controller.js';
 import { ForksService } from './forks/forks.service.js';
 import { ImportWorkflow } from './imports/import-workflow.js';
@@ -278,6 +279,7 @@ import { GuestUpdates } from './guest/guest-updates.js';
     ForkWorkflow,
     ForkWriter,
     ForksService,
+    VmIdentities,
     DescriptionKeeper,
     DescriptionWriter,
     PoolScan,

@@ -61,6 +61,7 @@ import { DependentArchives } from './dependents/dependent-archives.js';
 import { DependentArrivals } from './dependents/dependent-arrivals.js';
 import { DependentCopies } from './dependents/dependent-copies.js';
 import { DependentMoves } from './dependents/dependent-moves.js';
+import { ForkCopyRemoval } from './dependents/fork-copy-removal.js';
 import { DependentRemoval } from './dependents/dependent-removal.js';
 import { DependentRestores } from './dependents/dependent-restores.js';
 import { DependentSnapshots } from './dependents/dependent-snapshots.js';
@@ -102,6 +103,7 @@ const dependents = [
   DependentCopies,
   DependentMoves,
   DependentRemoval,
+  ForkCopyRemoval,
   DependentRestores,
   DependentSnapshots,
   DependentLocks,

@@ -1,8 +1,9 @@
 import { isDependentDisk } from '@incus/api/devices/devices.js';
 import { Undo } from '@incus/base/undo.js';
-import { volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
+import { namesVolume, volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { type Participant, effect } from '../../core/changes/participant.js';
+import { forkCopiesOf } from '../../storage/dependents/fork-copies.js';
 import type { InstanceDevices } from './instance-devices.js';
 
 /** DNS names, DHCP leases and OVN ports of NICs, and the disks that lead to custom volumes. */
@@ -30,9 +31,9 @@ export const instanceDevices = (devices: InstanceDevices): Participant => {
       restore: { follow: '`SnapshotRollback` applies the NICs of the snapshot' },
       delete: {
         follow: 'The addresses are released before the commit. Attached volumes stay',
-        effects: (_view, { object }) =>
+        effects: (view, { object }) =>
           volumeDisks(object.expandedDevices)
-            .filter(([, disk]) => !isDependentDisk(disk))
+            .filter(([, disk]) => !isDependentDisk(disk) && !forkCopiesOf(view, object).some((volume) => namesVolume(disk, volume)))
             .map(([name, disk]) => effect('keep', 'volume', `${disk['pool']}/${volumeNameOf(disk)}`, `disk "${name}"`)),
         async around({ object }, run) {
           const held = await devices.heldForDeletion(object);

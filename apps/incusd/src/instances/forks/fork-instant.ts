@@ -18,6 +18,7 @@ import { rootVolumeOf } from '../core/root-volume.js';
 import { inLockOrder } from '../snapshots/writer-holds.js';
 import type { ForkPlan, ForkRequest } from './fork-planner.js';
 import { type ForkSource, ForkWriter } from './fork-writer.js';
+import { VmIdentities } from './vm-identities.js';
 
 const COPIES_AT_ONCE = 8;
 
@@ -34,10 +35,26 @@ export class ForkInstant {
     @Inject(VolumeInstants) private readonly instants: VolumeInstants,
     @InstanceVolumeSnapshots private readonly roots: InstanceVolumeSnapshots,
     @Inject(ForkWriter) private readonly writer: ForkWriter,
+    @Inject(VmIdentities) private readonly identities: VmIdentities,
   ) {}
 
-  async copy(request: ForkRequest, [first, ...others]: readonly ForkPlan[], signal: AbortSignal): Promise<void> {
+  copy(request: ForkRequest, plans: readonly ForkPlan[], signal: AbortSignal): Promise<void> {
+    const { type, config } = request.parent;
+    // A VM that has never booted has no identity yet.
+    if (type === 'container' || config['volatile.apply_template'] === 'create') return this.copyAll(request, plans, signal);
+    return this.identities.renew(request, signal, async () => {
+      await this.copyAll(request, plans, signal);
+      return plans.map(({ volume: { project, name }, uuid }) => {
+        const fork = this.store.readNow((view) => getInstance(view, project, name));
+        if (fork.config['volatile.uuid'] !== uuid) throw changed(name);
+        return fork;
+      });
+    });
+  }
+
+  private async copyAll(request: ForkRequest, [first, ...others]: readonly ForkPlan[], signal: AbortSignal): Promise<void> {
     if (first === undefined) return;
+    await this.writer.reachSources(first);
     await this.capture(request, first, signal);
     if (others.length > 0) await this.multiply(request.caller, first, others, signal);
   }

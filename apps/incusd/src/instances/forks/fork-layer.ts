@@ -7,7 +7,8 @@ import type { Layer } from '../create/new-instance-planner.js';
 import { copiedConfig } from '../migration/copy/copy-source.js';
 
 /** These keys of instances and volumes preserve the original, name it, or make it part of a stack. */
-const OF_ORIGINAL = /^(backups|replication|snapshots|user\.apply|user\.compose)\.|^(oci\.hostname|security\.(protection\.delete|shared))$/;
+const OF_ORIGINAL =
+  /^(backups|replication|snapshots|user\.apply|user\.compose|user\.fork)\.|^(oci\.hostname|security\.(protection\.delete|shared))$/;
 
 /** For those of them that a profile sets. */
 const TURNED_OFF: ConfigMap = {

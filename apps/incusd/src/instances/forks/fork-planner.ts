@@ -13,17 +13,16 @@ import type { Caller } from '../../core/access/caller.js';
 import { demandReferences, demandVolumeFiles } from '../../core/access/referenced-objects.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { StoreOf } from '../../core/store.port.js';
-import type { DependentCopy } from '../../storage/dependents/dependent-copies.js';
 import { ConfigChecks } from '../admission/config-checks.js';
 import { rootVolumeOf } from '../core/root-volume.js';
 import { type Draft, type NewInstancePlan, NewInstancePlanner, requireFreeName } from '../create/new-instance-planner.js';
 import { HostPaths } from '../devices/host-paths.js';
 import { forkedLayer } from './fork-layer.js';
-import { forkedVolumes } from './fork-volumes.js';
+import { type ForkedVolume, forkedVolumes } from './fork-volumes.js';
 
 export interface ForkPlan extends NewInstancePlan {
   readonly uuid: string;
-  readonly copies: readonly DependentCopy[];
+  readonly copies: readonly ForkedVolume[];
 }
 
 export interface ForkRequest {

@@ -13,12 +13,17 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { findStorageVolume, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { isExclusivePool, isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { DependentCopy } from '../../storage/dependents/dependent-copies.js';
+
+export interface ForkedVolume extends DependentCopy {
+  /** Its pool is shared, so it gets a mark instead of a dependent disk. */
+  readonly isIndependent: boolean;
+}
 
 export interface ForkedVolumes {
   /** In the same order for every fork. */
-  readonly copies: readonly DependentCopy[];
+  readonly copies: readonly ForkedVolume[];
   /** The disks that name the copies. */
   readonly devices: DevicesMap;
 }
@@ -32,26 +37,28 @@ export function forkedVolumes(view: View, parent: InstanceRecord, fork: string, 
   const disks = volumeDisks(parent.expandedDevices)
     .filter(([device]) => !Object.hasOwn(replaced, device))
     .sort(([a], [b]) => (a < b ? -1 : 1));
-  const copies: DependentCopy[] = [];
+  const copies: ForkedVolume[] = [];
   const devices: DevicesMap = {};
   for (const [device, disk] of disks) {
     const from = volumes.of(parent, disk);
     if (from === undefined || Object.hasOwn(devices, device) || !isOwn(from, disk)) continue;
-    if (isSharedPool(getStoragePool(view, parent.nodeId, from.pool))) throw inSharedPool(device, from);
+    const pool = getStoragePool(view, parent.nodeId, from.pool);
+    if (isExclusivePool(pool) && isTrue(from.config['security.shared']) && from.nodeId !== parent.nodeId) throw heldElsewhere(device, from);
+    const isIndependent = isSharedPool(pool);
     const to = { pool: from.pool, project: from.project, type: 'custom', name: `${fork}-${device}`, nodeId: parent.nodeId } as const;
     requireName(storageVolumeNameError, to.name);
     if (findStorageVolume(view, to) !== undefined)
       throw conflict(`Volume ${quote(to.name)} already exists. Choose a different name for the fork`, because('already-exists', 'names'));
-    copies.push({ from, to });
+    copies.push({ from, to, isIndependent });
     for (const [name, further] of disks) if (namesVolume(further, from)) devices[name] = withoutDependentKey(withVolume(further, to));
-    devices[device] = { ...devices[device], dependent: 'true' };
+    if (!isIndependent) devices[device] = { ...devices[device], dependent: 'true' };
   }
   return { copies, devices };
 }
 
-const inSharedPool = (device: string, { name, pool }: StorageVolumeRecord): Error =>
+const heldElsewhere = (device: string, { name }: StorageVolumeRecord): Error =>
   invalid(
-    `A fork cannot own a copy of volume ${quote(name)}, because cluster members share pool ${quote(pool)}. Share the disk, or leave it out`,
+    `Cannot copy shared block volume ${quote(name)}, because a different cluster member holds it. Share the disk, or leave it out`,
     because(
       'choice-required',
       `devices.${device}`,

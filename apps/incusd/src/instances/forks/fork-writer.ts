@@ -4,8 +4,10 @@ import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage
 import { renewIdentity } from '@incus/drivers/image/template/guest-identity.js';
 import { invariant } from '@incus/base/invariant.js';
 import type { Caller } from '../../core/access/caller.js';
+import { HeldVolumes } from '../../storage/custom-volumes/held-volumes.js';
 import type { Arrivals } from '../../storage/dependents/dependent-arrivals.js';
 import { DependentCopies } from '../../storage/dependents/dependent-copies.js';
+import { forkMark } from '../../storage/dependents/fork-copies.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { NewInstanceWriter } from '../create/new-instance-writer.js';
 import { VolumeCopier } from '../migration/copy/volume-copier.js';
@@ -26,18 +28,24 @@ export class ForkWriter {
     @Inject(VolumeCopier) private readonly copier: VolumeCopier,
     @Inject(DependentCopies) private readonly dependents: DependentCopies,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
+    @Inject(HeldVolumes) private readonly held: HeldVolumes,
   ) {}
+
+  /** Takes the volumes of a stopped parent from a different member, as its start would. */
+  async reachSources({ copies }: ForkPlan): Promise<void> {
+    for (const { from, to, isIndependent } of copies) if (isIndependent && from.nodeId !== to.nodeId) await this.held.activate(from);
+  }
 
   /** Call it while holding the source's lock. */
   async write(caller: Caller, plan: ForkPlan, source: ForkSource, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     const { volume, uuid } = plan;
     const what = { source: { instance: source.instance, snapshot: undefined }, snapshots: [], allowInconsistent: false };
-    const volumes = plan.copies.map(({ to }, index) => {
+    const volumes = plan.copies.map(({ to, isIndependent }, index) => {
       const original = source.volumes[index];
       invariant(original !== undefined, 'all forks have the same disks');
-      const from = { ...original, config: forkedConfig(original.config) };
-      return this.dependents.arriving({ from, to }, { snapshot: undefined, snapshots: [] }, signal);
+      const from = { ...original, config: { ...forkedConfig(original.config), ...(isIndependent && forkMark(uuid, to)) } };
+      return { ...this.dependents.arriving({ from, to }, { snapshot: undefined, snapshots: [] }, signal), isIndependent };
     });
     await this.writer.write(caller, plan, {
       copyOf: source.instance,

@@ -68,11 +68,9 @@ function namesOf({ parent, post: { names, count } }: ForkRequest): string[] {
 }
 
 function warningsOf({ parent, post }: ForkRequest): string[] {
-  const shared = attachedDisks(parent.expandedDevices)
+  return attachedDisks(parent.expandedDevices)
     .filter(
       ([name, { source = '', readonly }]) => /^(\/|ceph(fs)?:)/.test(source) && !isTrue(readonly) && !Object.hasOwn(post.devices, name),
     )
     .map(([name]) => `Disk ${quote(name)} is no volume, so it is not copied: the forks and their parent write to the same data`);
-  if (parent.type === 'container') return shared;
-  return [...shared, 'The forks of a VM keep its /etc/machine-id, unless you have emptied that file before'];
 }

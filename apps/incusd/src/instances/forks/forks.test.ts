@@ -2,6 +2,7 @@ import { appendFileSync, mkdirSync, readdirSync, readFileSync, statSync, symlink
 import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
+import type { EndedOperation } from '@incus/api/server/operation.js';
 import { Fault } from '@incus/base/fault.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { RoleHolder } from '../../../../../test/fixtures/role-holder.js';
@@ -26,6 +27,13 @@ const read = (path: string): string => readFileSync(path, 'utf8');
 function write(path: string, text: string): void {
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, text);
+}
+
+async function warningOf(asked: Promise<Answer>): Promise<string> {
+  await done(asked);
+  const history = await slice.ok<EndedOperation[]>('GET', '/1.0/x-operations');
+  const warning = history.find(({ description }) => description === 'Forking instance')?.metadata?.['x_warning'];
+  return `${JSON.stringify((await asked).headers)} ${String(warning)}`;
 }
 
 async function everything(): Promise<unknown> {
@@ -185,12 +193,55 @@ test("a tenant's forks keep the limits and restrictions of the project", async (
   expect(await tenant.errorOf('POST', url, { count: 2 })).toBe('');
 });
 
-test('a VM is forked with a warning, and has no detached commands', async () => {
-  await create('vm', { type: 'virtual-machine' });
-  const answer = await fork('vm', { count: 2 });
-  expect(await slice.outcome(answer)).toBe('');
-  expect(JSON.stringify(answer.headers)).toContain('machine-id');
+test('the fork of a VM first boots without a network to get its machine ID, also if it is ephemeral', async () => {
+  await create('vm', { type: 'virtual-machine', start: true, devices: { eth0: { type: 'nic', nictype: 'p2p' } } });
+  const driver = slice.get(InstanceRuntime).driver('virtual-machine');
+  const original = driver.exec.bind(driver);
+  const exec = jest
+    .spyOn(driver, 'exec')
+    .mockImplementation((spec, handle, request) => original(spec, handle, { ...request, command: ['true'] }));
+  const start = jest.spyOn(driver, 'start');
+  expect(await warningOf(fork('vm', { names: ['twin'], start: true, ephemeral: true }))).not.toContain('Could not');
+  const boots = start.mock.calls.map(([{ nics, config }]) => [nics[0]?.isDisconnected, config['volatile.apply_template']]);
+  expect(boots).toEqual([
+    [true, 'identity'],
+    [undefined, 'copy'],
+  ]);
+  const commands = exec.mock.calls.map(([{ name }, , { command }]) => [name, ...command]);
+  expect(commands[0]).toEqual(['vm', 'sync']);
+  expect(commands.at(-1)).toContain((await instance('twin')).config['volatile.uuid']?.replaceAll('-', ''));
   expect(await slice.ask('GET', '/1.0/instances/vm/x-commands')).toMatchObject({ status: 501 });
+});
+
+test('a warning names the forks of a VM that keep its machine ID', async () => {
+  await create('plain', { type: 'virtual-machine', start: true });
+  const driver = slice.get(InstanceRuntime).driver('virtual-machine');
+  const original = driver.exec.bind(driver);
+  const exec = jest
+    .spyOn(driver, 'exec')
+    .mockImplementation((spec, handle, request) => original(spec, handle, { ...request, command: ['false'] }));
+  expect(await warningOf(fork('plain', { names: ['failing'] }))).toMatch(/machine ID of "failing".*status 1/);
+  expect((await instance('failing')).status).toBe('Stopped');
+  exec.mockRejectedValue(new Fault('unavailable', 'No agent'));
+  expect(await warningOf(fork('plain', { names: ['mute'] }))).toMatch(/latest writes.*machine ID of "mute".*No agent/);
+});
+
+test('a copy in a shared pool is deleted with its fork, unless it has a different user or has lost its mark', async () => {
+  const source = join(slice.dir, 'common');
+  const volumes = '/1.0/storage-pools/common/volumes/custom';
+  const onCommon = (name: string): object => disk(name, { pool: 'common' });
+  mkdirSync(source);
+  await slice.ok('POST', '/1.0/storage-pools', { name: 'common', driver: 'dir', config: { source, 'dir.shared': 'true' } });
+  await slice.ok('POST', volumes, { name: 'work' });
+  await create('mixed', { devices: { a: onCommon('work'), b: disk('cache'), c: { ...onCommon('work'), path: '/again' } } });
+  const names = ['gone', 'lent', 'unmarked'];
+  await done(fork('mixed', { names }));
+  await create('borrower', { devices: { a: onCommon('lent-a') } });
+  await slice.ok('PUT', `${volumes}/unmarked-a`, { config: {} });
+  await done(slice.ask('POST', volumes, { name: 'saved', source: { type: 'copy', pool: 'common', name: 'gone-a' } }));
+  await slice.ok('PATCH', '/1.0/instances/gone', { devices: { saved: onCommon('saved') } });
+  for (const name of [...names, 'borrower', 'mixed']) await done(slice.ask('DELETE', `/1.0/instances/${name}`));
+  expect(await slice.ok('GET', volumes)).toEqual(['lent-a', 'saved', 'unmarked-a', 'work'].map((name) => `${volumes}/${name}`));
 });
 
 test("a fork keeps the egress list, and gets a deadline within its project's maximum", async () => {

@@ -94,8 +94,8 @@ export class HeldVolumes {
     else if (wasExpected && !isForMany(volume)) this.release(volume);
   }
 
-  /** @returns the member that had it */
-  private take(id: number): Promise<number | undefined> {
+  /** Makes this member the holder. @returns the member that had it */
+  take(id: number): Promise<number | undefined> {
     return this.store.transaction(async (tx) => {
       const volume = findVolumeById(tx, id);
       if (volume === undefined || volume.nodeId === this.thisMember.id) return undefined;

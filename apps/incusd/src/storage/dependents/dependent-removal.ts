@@ -23,17 +23,21 @@ export class DependentRemoval {
   /** @param work Deletes the instance, with these steps among its own. */
   run(caller: Caller | undefined, owner: Owner, work: (steps: readonly Step[]) => Promise<void>): Promise<void> {
     return this.locks.hold(owner, { urgent: 'delete', givesUp: true }, async (dependents) => {
-      for (const { volume } of dependents) await this.check(volume);
-      await work(
-        dependents.map(({ volume }) => ({
-          removes: [{ kind: 'volume-creation', volume }],
-          async rows(tx) {
-            await deleteStorageVolume(tx, volume.id);
-            tx.emit(volumeEvent(caller, 'storage-volume-deleted', volume));
-          },
-        })),
-      );
+      const volumes = dependents.map(({ volume }) => volume);
+      await work(await this.steps(caller, volumes));
     });
+  }
+
+  /** Call while holding the locks of the volumes. @throws Fault if one cannot be deleted */
+  async steps(caller: Caller | undefined, volumes: readonly StorageVolumeRecord[]): Promise<Step[]> {
+    for (const volume of volumes) await this.check(volume);
+    return volumes.map((volume) => ({
+      removes: [{ kind: 'volume-creation', volume }],
+      async rows(tx) {
+        await deleteStorageVolume(tx, volume.id);
+        tx.emit(volumeEvent(caller, 'storage-volume-deleted', volume));
+      },
+    }));
   }
 
   /** For a volume of the default project that is to become dependent. @throws Fault `invalid` */

@@ -6,7 +6,7 @@ const FILE_BYTES_MAX = 1024 ** 2;
 const OWNER_WRITES = 0o200;
 
 /** DHCP clients keep their IDs and leases here. systemd-networkd derives its ID from the machine ID. */
-const DHCP_DIRECTORIES = ['/var/lib/dhcp', '/var/lib/dhclient', '/var/lib/dhcpcd', '/var/lib/NetworkManager', '/var/db/dhcpcd'];
+export const DHCP_DIRECTORIES = ['/var/lib/dhcp', '/var/lib/dhclient', '/var/lib/dhcpcd', '/var/lib/NetworkManager', '/var/db/dhcpcd'];
 const DHCP_FILES = /^(duid|secret|secret_key|dhclient.*\.leases~?|.*\.lease6?)$/;
 
 /**

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { reservationOf } from '../../../networks/core/network-nics.js';
 import type { NicAttachment, NicAttachments } from '../../../networks/nics/nic-attachments.service.js';
+import { IDENTITY_BOOT } from '../../core/identity-boot.js';
 import type { DeviceOwner } from '../device-type.js';
 import { faultFrom, invalid } from '@incus/base/fault.js';
 import { selectsCard } from '@incus/api/devices/card-selectors.js';
@@ -78,10 +79,11 @@ export class NicSpecs {
     const kind = kindOf(nic);
     const lacksCard = configured['nictype'] === 'physical' && kind === 'bridged';
     const hwaddr = hwaddrOf(instance, device, nic) || (lacksCard ? derivedMac(instance, device) : '');
+    const isDisconnected = isFalse(nic['connected']) || instance.expandedConfig['volatile.apply_template'] === IDENTITY_BOOT;
     return {
       ...{ device, kind, name, hostName: hostNameOf(instance, device, nic), hwaddr },
       ...{ parent: undefined, mtu: undefined, routes: [] },
-      ...(isFalse(nic['connected']) ? { isDisconnected: true } : {}),
+      ...(isDisconnected ? { isDisconnected } : {}),
     };
   }
 
