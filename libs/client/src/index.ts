@@ -41,6 +41,7 @@ export type { Lifetime } from '@incus/api/instances/lifetime.js';
 export type { Network } from '@incus/api/networks/network.js';
 export type { EndedOperation, Operation } from '@incus/api/server/operation.js';
 export type { EgressReason, EgressRefusal, InstanceEgress } from '@incus/api/instances/egress.js';
+export type { EgressReport } from './resources/instance-egress.js';
 export type { Profile } from '@incus/api/projects/profile.js';
 export type { Project } from '@incus/api/projects/project.js';
 export type { Route, RouteBackend, RouteCheck, RouteStatus } from '@incus/api/ingress/route.js';

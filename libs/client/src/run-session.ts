@@ -4,10 +4,10 @@ import type { IncusClient } from './incus-client.js';
 
 const NAMED_REFUSALS_MAX = 10;
 
-/** For a run whose command has failed: its refusals are deleted with its instance. */
+/** For a run whose command has failed. */
 export async function warnOfRefusals({ options }: IncusClient, read: () => Promise<InstanceEgress>): Promise<void> {
   if (options.onWarning === undefined) return;
-  // The command's result counts even if the instance has expired, or the caller may not see its refusals.
+  // The command's result counts even if the caller may not see the refusals.
   const [state] = await Promise.allSettled([read()]);
   if (state.status === 'rejected') return;
   const { error, refused } = state.value;

@@ -3,6 +3,8 @@ import { BACKUPS } from '../protection/backups/backups.participant.js';
 import type { Participant } from '../core/changes/participant.js';
 import { instanceDevices } from '../instances/devices/devices.participant.js';
 import { InstanceDevices } from '../instances/devices/instance-devices.js';
+import { EgressService } from '../instances/egress/egress.service.js';
+import { egressRefusals } from '../instances/egress/refusals.participant.js';
 import { EXPORTS } from '../instances/exports/exports.participant.js';
 import { InstanceLogs } from '../instances/logs/instance-logs.js';
 import { instanceLogs } from '../instances/logs/logs.participant.js';
@@ -28,6 +30,7 @@ export const changeParticipants = (nest: INestApplication): Participant[] => [
   dependentVolumes(nest.get(DependentRemoval), nest.get(DependentRestores)),
   forkCopies(nest.get(ForkCopyRemoval)),
   instanceDevices(nest.get(InstanceDevices)),
+  egressRefusals(nest.get(EgressService)),
   instanceLogs(nest.get(InstanceLogs)),
   MESH_PORTS,
   ROUTES,

@@ -40,5 +40,15 @@ export interface InstanceEgress {
   readonly dropped_packets: number;
 }
 
+/** `x_egress` in the metadata of an ended operation: what the list of a deleted instance has refused. */
+export interface PastEgress {
+  readonly instance: string;
+  /** The latest first. */
+  readonly refused: readonly EgressRefusal[];
+}
+
+export const pastEgressIn = (metadata: Readonly<Record<string, unknown>> | null): PastEgress | undefined =>
+  metadata?.['x_egress'] as PastEgress | undefined;
+
 /** As `443/tcp`. */
 export const refusedService = ({ protocol, port }: EgressRefusal): string => (port === 0 ? protocol : `${port}/${protocol}`);

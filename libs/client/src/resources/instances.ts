@@ -15,7 +15,7 @@ import type { InstanceConsolePost } from '@incus/api/instances/instance-console.
 import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
 import type { InstanceAction, InstanceState } from '@incus/api/instances/instance-state.js';
 import type { UsageHistory, UsageRange } from '@incus/api/host/usage.js';
-import { EGRESS_EXTENSION, type InstanceEgress } from '@incus/api/instances/egress.js';
+import { type EgressReport, readEgress } from './instance-egress.js';
 import { ApiError, OperationError } from '../api-error.js';
 import type { ConsoleSession } from '../console-session.js';
 import type { ExecSession, ExecStreams } from '../exec-session.js';
@@ -87,10 +87,9 @@ export class Instances extends Listing<Instance, (typeof WRITABLE)[number]> {
     return (await this.client.get<InstanceState>(`${this.urlOf(name)}/state`, options)).value;
   }
 
-  /** The names that `egress.allow` lets it reach, and what was refused since its start. */
-  async egress(name: string, options?: CallSignal): Promise<InstanceEgress> {
-    await this.client.requireExtension(EGRESS_EXTENSION);
-    return (await this.client.get<InstanceEgress>(`${this.urlOf(name)}/x-egress`, options)).value;
+  /** The names that `egress.allow` lets it reach, and what was refused since its start. The refusals outlast the instance. */
+  egress(name: string, options?: CallSignal): Promise<EgressReport> {
+    return readEgress(this.client, name, options);
   }
 
   /** Its CPU, memory, disk and network over the last hour, day, month or year. */

@@ -33,7 +33,8 @@ The list is the key egress.allow of the instance, a profile or the project.`,
     if (state.error !== '') printErrorLine(`Warning: ${state.error}`);
     if (flags.format === 'table') {
       if (!state.limited) return printLine(`Instance ${quote(name)} has no egress list. To limit it, set egress.allow`);
-      printLine(`Allowed: ${state.allowed.join(', ') || 'nothing'}`);
+      if (state.deleted_at !== undefined) printLine(`Instance ${quote(name)} was deleted at ${localDate(state.deleted_at)}`);
+      else printLine(`Allowed: ${state.allowed.join(', ') || 'nothing'}`);
       if (state.beyond_project.length > 0) printLine(`Beyond the project's list: ${state.beyond_project.join(', ')}`);
       if (state.dropped_packets > 0) printLine(`Dropped packets to neighbours or by IPv6: ${state.dropped_packets}`);
       if (state.refused.length === 0) return printLine('No name or address was refused');

@@ -1,6 +1,10 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { InstanceEgress } from '@incus/api/instances/egress.js';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import { type InstanceEgress, pastEgressIn } from '@incus/api/instances/egress.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { RoleHolder } from '../../../../../test/fixtures/role-holder.js';
+import { DrillSandboxes } from '../../protection/backups/restoring/drill-sandboxes.js';
+import { RefusalRecords } from './refusal-records.js';
 
 let slice: DaemonSlice;
 const LIST = { 'egress.allow': 'a.test:22' };
@@ -55,4 +59,31 @@ test('neither a profile nor a restore lifts the ceiling', async () => {
   await slice.ok('PATCH', '/1.0/profiles/default', { config: { 'egress.allow': 'a.test:22,b.test:22' } });
   const state = await slice.ok<InstanceEgress>('GET', '/1.0/instances/job/x-egress');
   expect(state).toMatchObject({ limited: true, allowed: ['a.test:22'], beyond_project: ['b.test:22'] });
+});
+
+test('the project of a drill has the ceiling of the original', async () => {
+  await slice.ok('POST', '/1.0/projects', { name: 'team', config: { ...LIST, 'limits.instances': '1' } });
+  const { project } = await slice.get(DrillSandboxes).create('drill', 'team', false);
+  expect(await slice.ok('GET', `/1.0/projects/${project}`)).toMatchObject({ name: 'drill', config: LIST });
+});
+
+test('the history keeps the refusals of a deleted instance for those who could see them before', async () => {
+  const refusal = {
+    destination: 'x'.repeat(253),
+    protocol: 'tcp',
+    port: 65_535,
+    reason: 'not-allowed',
+    count: 1e9,
+    last_at: new Date().toISOString(),
+  } as const;
+  const refused = Array.from({ length: 200 }, () => refusal);
+  jest.spyOn(slice.get(RefusalRecords), 'of').mockResolvedValueOnce(refused);
+  expect(await create('brief', { config: LIST })).toBe('');
+  expect(await slice.outcome(await slice.ask('DELETE', '/1.0/instances/brief'))).toBe('');
+  await slice.listen();
+  const user = await RoleHolder.withRoles(slice, 'user', { role: 'user', type: 'project', name: 'default' });
+  const viewer = await RoleHolder.withRoles(slice, 'viewer', { role: 'viewer', type: 'project', name: 'default' });
+  const history = (await user.ask('GET', '/1.0/x-operations')).metadata as Operation[];
+  expect(history.flatMap(({ metadata }) => pastEgressIn(metadata) ?? [])).toEqual([{ instance: 'brief', refused: refused.slice(0, 40) }]);
+  expect((await viewer.ask('GET', '/1.0/x-operations')).metadata).toEqual([]);
 });

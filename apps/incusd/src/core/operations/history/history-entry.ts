@@ -47,7 +47,7 @@ export type HistoryEntry = z.infer<typeof EntrySchema>;
 /** Results that are kept. Any other metadata may be secret. */
 const KEPT_METADATA: ReadonlySet<string> = new Set([
   ...['return', 'output', 'interactive', 'fingerprint', 'size', 'refreshed', 'notes'],
-  ...['evacuation_results', 'x_notices', 'x_warning', 'backup', 'checks', 'made'],
+  ...['evacuation_results', 'x_notices', 'x_warning', 'backup', 'checks', 'made', 'x_egress'],
 ]);
 const TEXT_LENGTH_MAX = 2000;
 /** Of one value of the metadata, as JSON. */
