@@ -1,4 +1,4 @@
-/** Routes in the console, with a real proxy. Each test begins where the last one ended. */
+/** Routes and egress lists in the console, with real proxies. Each test begins where the last one ended. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
@@ -7,6 +7,7 @@ import type { Visitor } from '../fixtures/console/browser.js';
 import { ConsoleBed, withBrowser } from '../fixtures/console/console-bed.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { freePort } from '../fixtures/free-port.js';
+import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { showPlan, submitTask, writeNewStack } from '../fixtures/journeys/clicks.js';
 import { shopImage, shopRegistry } from '../fixtures/journeys/shop.js';
 import type { OciRegistry } from '../fixtures/oci-registry.js';
@@ -107,6 +108,29 @@ services:
     await admin.row('Upload').waitFor({ state: 'detached' });
     const [download] = await Promise.all([admin.page.waitForEvent('download'), admin.click('Download the CA')]);
     expect(readFileSync(await download.path(), 'utf8').trim()).toBe(ok('route ca'));
+  });
+
+  test('the page of a sandbox shows its deadline and refused names, and edits its lifetime and list', async () => {
+    ok(`image import ${(await networkedBusyboxImage(join(daemon.dir, 'image'))).metadataPath} --alias busybox`);
+    ok('launch busybox job --lifetime 1h -c egress.allow=registry.test,git.test:22');
+    ok('wait job ready');
+    for (const name of ['tracker.test', `${'long'.repeat(15)}.example.test`]) daemon.incus(['exec', 'job', '--', 'wget', `http://${name}`]);
+    await admin.go('/instances/job');
+    await admin.sees('This instance will be deleted with its data on');
+    await admin.row('tracker.test').waitFor();
+    await admin.inspect('sandbox-deadline');
+    await admin.row('tracker.test').scrollIntoViewIfNeeded();
+    await admin.inspect('sandbox-refusals');
+    await admin.click('Extend');
+    await admin.inspect('sandbox-extend');
+    await admin.submit();
+    expect(Date.parse(ok('config get job volatile.lifetime.deadline'))).toBeGreaterThan(Date.now() + 23 * 3_600_000);
+    await admin.click('Edit allowed names');
+    await admin.fill('Allowed names', 'tracker.test:443');
+    await admin.inspect('sandbox-names');
+    await admin.submit();
+    await admin.sees('tracker.test:443');
+    ok('delete --force job');
   });
 
   test('a tenant sees the granted domains, but neither the routes of others nor the settings', async () => {

@@ -107,6 +107,14 @@ test('other names and ports are refused and listed, and their lookups stay on th
   expect(ok('egress box')).toMatch(/Allowed: good.test:80, [^]*sub.good.test +\| dns +\| Not on the list/);
 });
 
+test('a request cannot upgrade to HTTP/2, in which it could name any host', () => {
+  const offered = (name: string, protocols: string): string =>
+    get(name, `-H 'Sec-WebSocket-Key: ${btoa('k'.repeat(16))}' -H 'Connection: upgrade' -H 'Upgrade: ${protocols}' good.test/upgrade`);
+  expect(offered('free', 'h2c')).toBe('h2c');
+  const arrived = ['h2c', 'H2C', 'h2c-14', 'websocket, h2c', 'websocket'].map((protocols) => offered('box', protocols));
+  expect(arrived).toEqual(['none', 'none', 'none', 'none', 'websocket']);
+});
+
 test('direct addresses, the host, neighbours and IPv6 are refused', async () => {
   await Promise.all([listen(process.pid), listen(pidOf('free'))]);
   sh('box', 'ip address add fd42:119::5/64 dev eth0 nodad');
@@ -251,6 +259,21 @@ test('without the list an instance has its whole network again', () => {
   expect(get('free', INTERNET_ADDRESS)).toBe(INTERNET_ADDRESS);
 });
 
+test("a project's first list blocks a busy instance until it can be applied", async () => {
+  // The shutdown holds the instance's lock, because its init does not react.
+  process.kill(Number(pidOf('free')), 'SIGSTOP');
+  const { id } = JSON.parse(ok('query -X PUT /1.0/instances/free/state -d {"action":"stop","timeout":120}')) as { id: string };
+  daemon.incus(['project', 'set', 'default', 'egress.allow=good.test']);
+  expect(stateOf('free').error).toMatch(/All traffic is blocked.*busy/);
+  expect(get('free', `-m 1 ${INTERNET_ADDRESS}`)).toBe('');
+  ok(`operation delete ${id}`);
+  await untilAllowed('free');
+  expect(get('free', INTERNET_ADDRESS)).toBe('');
+  ok('project unset default egress.allow');
+  ok('restart --force free');
+  await untilRouted('free');
+});
+
 test("the gateway obeys the network's ACLs", async () => {
   ok('network acl create web');
   ok('network acl rule add web egress action=allow protocol=tcp destination=203.0.113.0/24 destination_port=80');
@@ -311,6 +334,15 @@ test('a failed run names what was refused', () => {
   expect(status).toBe(1);
   expect(stderr).toContain('The egress list refused other.test (dns)');
   expect(readdirSync(join(daemon.dir, 'logs')).join()).not.toContain('run-');
+});
+
+test('the refusals of a run outlast its deadline', () => {
+  const words = 'run busybox -n --name late --lifetime 10s -c egress.allow=none -- sh -c'.split(' ');
+  const { stderr } = daemon.incus([...words, 'wget -qO- http://other.test; sleep 100'], { client: 'ours' });
+  expect(stderr).toContain('expired during the run');
+  expect(stderr).toContain('The egress list refused other.test (dns)');
+  expect(ok('egress late')).toMatch(/was deleted at [^]*other.test +\| dns/);
+  expect(daemon.incus(['egress', 'unknown'], { client: 'ours' }).stderr).toContain('not found');
 });
 
 test('a gateway that cannot start is reported, and started when it can', async () => {
