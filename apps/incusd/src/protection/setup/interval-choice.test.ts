@@ -13,7 +13,7 @@ const hasStreams = (pool: string): boolean => pool === 'btrfs';
 
 test('one volume that rsync has to scan makes the interval long', () => {
   const choice = new IntervalChoice([], hasStreams);
-  expect(choice.take(planOf(1, ['btrfs']))).toEqual({ interval: '3s', note: expect.stringContaining('idle instances') });
+  expect(choice.take(planOf(1, ['btrfs']))).toEqual({ interval: '3s', note: expect.stringContaining('while an instance writes') });
   expect(choice.take(planOf(1, ['btrfs', 'dir']))).toEqual({ interval: '1m', note: expect.stringContaining('Pool "dir"') });
 });
 

@@ -7,7 +7,7 @@ import { SLOW_WORK } from '../../core/operations/slow-work.js';
 const SHORT = '3s';
 const LONG = '1m';
 const FREQUENT_MS = 5_000;
-/** The slots of one project: more copies would wait for each other. Each also costs CPU time and writes while its guest is idle. */
+/** The slots of one project: more copies would wait for each other. Each also costs CPU time while its guest is idle. */
 const FREQUENT_COPIES_MAX = SLOW_WORK.replication.slots / 2;
 
 /** Chooses `replication.interval` for the instances of one request. */
@@ -35,7 +35,7 @@ export class IntervalChoice {
     this.count(instance.nodeId, targets.length);
     return {
       interval: SHORT,
-      note: `Updates every ${SHORT} use CPU time and wear disks, also for idle instances. A longer interval costs less`,
+      note: `Updates every ${SHORT} use CPU time, and wear disks while an instance writes. A longer interval costs less`,
     };
   }
 
