@@ -69,7 +69,7 @@ function countOf(option: 'seconds' | 'burners' | 'pause-ms', usual: number): num
 async function prepare(): Promise<void> {
   for (const { member, disk } of servers) {
     await disk.start(FLUSH_MS);
-    await member.mount(disk.image, { hasRunInMemory: true });
+    await member.mount(disk.image, { hasLeaseInMemory: true });
   }
   await formCluster(members);
   execFileSync(process.execPath, [join(ROOT, 'tools/busybox-image.mjs'), folder]);

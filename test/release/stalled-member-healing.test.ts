@@ -38,7 +38,7 @@ async function untilLeaseGrows(member: StallingMember, guest: string, seconds: n
 }
 
 beforeAll(async () => {
-  for (const member of members) await member.mount(`${member.dir}.img`, { hasRunInMemory: member !== m3 });
+  for (const member of members) await member.mount(`${member.dir}.img`, { hasLeaseInMemory: member !== m3 });
   await formCluster(members);
   const source = join(folder, 'shared');
   mkdirSync(source);

@@ -11,7 +11,7 @@ const folder = mkdtempSync('/tmp/incus-ts-stalled-');
 const members = threeMembers(folder, ['--fake']);
 
 beforeAll(async () => {
-  for (const member of members) await member.mount(`${member.dir}.img`, { hasRunInMemory: false });
+  for (const member of members) await member.mount(`${member.dir}.img`, { hasLeaseInMemory: false });
   await formCluster(members);
 }, 300_000);
 

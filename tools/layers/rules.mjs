@@ -127,10 +127,14 @@ export const RULES = [
   },
   {
     name: 'only the lanes import node:fs',
-    // The first two run before or outside the daemon, and libc.ts only closes sockets.
+    // The first three run before or outside the daemon, and libc.ts only closes sockets.
     from: {
       path: '^(apps/incusd|libs/drivers)/',
-      pathNot: ['/src/(launcher|image/parsers/main|host/libc)[.]ts$', '^libs/drivers/src/host/lanes/', '[.]test[.]ts$'],
+      pathNot: [
+        '/src/(launcher|image/parsers/main|protection/healing/deputy/main|host/libc)[.]ts$',
+        '^libs/drivers/src/host/lanes/',
+        '[.]test[.]ts$',
+      ],
     },
     to: { path: '^node:fs(/|$)' },
   },

@@ -54,6 +54,7 @@ import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { OwnPresence } from './core/member/own-presence.js';
 import { nameLookups } from '@incus/drivers/host/network/name-lookups.js';
 import { userNames } from '@incus/drivers/host/sockets/user-names.js';
+import { prepareLease } from '@incus/drivers/instance/lease/lease-file.js';
 import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { ProcessOutput } from './daemon/process-output.js';
 
@@ -145,6 +146,7 @@ async function runDaemon(given: Flags): Promise<void> {
   const reserve = new DiskReserve(paths, log);
   reserve.prepare();
   const local = await reserve.opening(() => LocalStore.open(paths.localDatabase, clock.nowMs()));
+  openLease(settings, log);
   // It may have to wait for others, to answer or to be upgraded, and nothing runs yet that would have to be stopped.
   const leave = (): void => output.exit(0);
   lifecycle.stopping.addEventListener('abort', leave);
@@ -327,6 +329,15 @@ async function openLanes({ paths, fake }: Settings): Promise<void> {
     plain: [paths.logs, paths.cache],
     lockFile: join(paths.run, 'lanes.lock'),
   });
+}
+
+/** A full disk or a full `/run` must not keep the daemon from starting. */
+function openLease({ paths }: Settings, log: Log): void {
+  try {
+    prepareLease(paths.run, paths.leaseMemory);
+  } catch (error) {
+    log.warn({ err: error }, 'could not keep the lease in memory; it stays on the system disk');
+  }
 }
 
 /** Without it programs are started by forking the daemon, which stands still meanwhile: slower, nothing else. */

@@ -6,6 +6,8 @@ import { findSidecar } from '@incus/drivers/host/programs/sidecar-path.js';
 import { type HandedDescriptor, handedDescriptors, handedSocket } from '@incus/drivers/host/programs/service-manager.js';
 import { port } from '../port.js';
 
+const USUAL_DIR = '/var/lib/incus';
+
 /** Where everything of this member lies. All absolute. */
 export interface Paths {
   readonly dir: string;
@@ -16,6 +18,8 @@ export interface Paths {
   readonly localDatabase: string;
   readonly logs: string;
   readonly run: string;
+  /** Holds the lease of a packaged daemon, whose `run` is on the system disk. */
+  readonly leaseMemory: string | undefined;
   readonly cache: string;
   readonly images: string;
   readonly containers: string;
@@ -98,12 +102,12 @@ export interface Flags {
 
 /**
  * The only reader of environment variables in the daemon; the drivers read those for firmware and AppArmor themselves.
- * @param environment INCUS_DIR moves logs, cache and run files below itself, as in Incus.
+ * @param environment INCUS_DIR moves logs, cache and run files below itself, as in Incus. The packages' unit sets it.
  * @param home The top of the checkout, or of the packages' tree, which has the same shape.
  */
 export function readSettings(flags: Flags, environment: Readonly<Record<string, string | undefined>>, home = ownHome()): Settings {
   const chosen = environment['INCUS_DIR'];
-  const dir = resolve(chosen === undefined || chosen === '' ? '/var/lib/incus' : chosen);
+  const dir = resolve(chosen === undefined || chosen === '' ? USUAL_DIR : chosen);
   const own = chosen !== undefined && chosen !== '';
   const chosenSocket = environment['INCUS_SOCKET'];
   const socket = chosenSocket === undefined || chosenSocket === '' ? join(dir, 'unix.socket') : resolve(chosenSocket);
@@ -117,6 +121,7 @@ export function readSettings(flags: Flags, environment: Readonly<Record<string, 
       localDatabase: join(dir, 'database', 'local.db'),
       logs: own ? join(dir, 'logs') : '/var/log/incus',
       run: own ? join(dir, 'run') : '/run/incus',
+      leaseMemory: own && dir === USUAL_DIR ? '/run/incus-ts' : undefined,
       cache: own ? join(dir, 'cache') : '/var/cache/incus',
       images: join(dir, 'images'),
       containers: join(dir, 'containers'),

@@ -34,5 +34,7 @@ export const renameSync = guarded(fs.renameSync);
 export const rmSync = guarded(fs.rmSync);
 export const statfsSync = guarded(fs.statfsSync);
 export const statSync = guarded(fs.statSync);
+export const symlinkSync = guarded(fs.symlinkSync);
+export const unlinkSync = guarded(fs.unlinkSync);
 export const writeFileSync = guarded(fs.writeFileSync);
 export const watch = guarded(fs.watch);

@@ -1,8 +1,12 @@
 /** The lease in the run directory. `native/fence.c` describes the files. */
 import { join } from 'node:path';
 import { bootId } from '../../host/kernel/boot.js';
-import { readFileSync, renameSync, writeFileSync } from '../../host/lanes/blocking.js';
+import { existsSync, readFileSync, renameSync, statfsSync, writeFileSync } from '../../host/lanes/blocking.js';
+import { isLinkedToMemory, linkToMemory, memoryOf, provideMemory } from './lease-memory.js';
 import { asidePath, type MemberFile, memberPath } from './member-files.js';
+
+const EXTENSION = 'lease.extended';
+const TMPFS_MAGIC = 0x01021994;
 
 /** Its times are on the clock of `process.hrtime`. */
 export interface Lease {
@@ -22,17 +26,51 @@ export function readLease(runDir: string): Lease | undefined {
   const [base = '', boot = '', epoch = ''] = text.trim().split(' ');
   if (boot !== bootId()) return { state: 'expired', epoch, baseNs: 0n, untilNs: 0n };
   const baseNs = BigInt(base);
-  const [ofBase, extended = ''] = contentOf(join(runDir, 'lease.extended'))?.trim().split(' ') ?? [];
+  const [ofBase, extended = ''] = contentOf(join(runDir, EXTENSION))?.trim().split(' ') ?? [];
   const untilNs = ofBase === base && BigInt(extended) > baseNs ? BigInt(extended) : baseNs;
   return { state: process.hrtime.bigint() < untilNs ? 'held' : 'expired', epoch, baseNs, untilNs };
 }
 
-export const writeLease = (runDir: string, untilNs: bigint, epoch: string): void =>
-  replaceContent(memberPath(runDir, 'lease'), `${untilNs} ${bootId()} ${epoch}\n`);
+/** Call when the daemon starts. @param memoryParent See {@link provideMemory}. */
+export function prepareLease(runDir: string, memoryParent: string | undefined): void {
+  provideMemory(runDir, memoryParent);
+  const path = memberPath(runDir, 'lease');
+  // A reboot has emptied the memory. The lease is then expired, like one on a disk.
+  if (isLinkedToMemory(path) && !existsSync(path)) writeLease(runDir, 0n, '0');
+}
+
+export function writeLease(runDir: string, untilNs: bigint, epoch: string): void {
+  const path = memberPath(runDir, 'lease');
+  const text = `${untilNs} ${bootId()} ${epoch}\n`;
+  if (!writeToMemory(runDir, 'lease', text)) return replaceContent(path, text);
+  linkToMemory(path, 'lease');
+  // The deputy could not create its link during a stall.
+  linkToMemory(join(runDir, EXTENSION), EXTENSION);
+}
 
 /** It counts only until the daemon writes the lease again, so a late deputy cannot undo what the daemon has decided. */
-export const writeExtension = (runDir: string, { baseNs }: Lease, untilNs: bigint): void =>
-  replaceContent(join(runDir, 'lease.extended'), `${baseNs} ${untilNs}\n`);
+export function writeExtension(runDir: string, { baseNs }: Lease, untilNs: bigint): void {
+  const path = join(runDir, EXTENSION);
+  const text = `${baseNs} ${untilNs}\n`;
+  // An expired lease waits for a stalled disk, because the fence cannot record there that it has killed guests.
+  const mayUseMemory = isLinkedToMemory(path) && readLease(runDir)?.state === 'held';
+  if (!mayUseMemory || !writeToMemory(runDir, EXTENSION, text)) replaceContent(path, text);
+}
+
+/** @returns false if there is no such directory, or it is full. */
+function writeToMemory(runDir: string, name: string, text: string): boolean {
+  if (!existsSync(memoryOf(runDir))) return false;
+  try {
+    replaceContent(join(memoryOf(runDir), name), text);
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOSPC') return false;
+    throw error;
+  }
+}
+
+/** There must be a lease. */
+export const isLeaseInMemory = (runDir: string): boolean => statfsSync(memberPath(runDir, 'lease')).type === TMPFS_MAGIC;
 
 /** The run directory also has a directory for each instance, of any name. */
 export function contentOf(path: string): string | undefined {

@@ -4,11 +4,14 @@
  */
 import { join } from 'node:path';
 import { existsSync, mkdirSync, renameSync } from '../../host/lanes/blocking.js';
+import { isLinkedToMemory } from './lease-memory.js';
 
 const NAMES = ['lease', 'fence', 'watchdog', 'watchdog-state'] as const;
 export type MemberFile = (typeof NAMES)[number];
 
 const isDirectory = (path: string): boolean => existsSync(`${path}/`);
+/** The link of the lease dangles after a reboot. */
+const isTaken = (path: string): boolean => existsSync(path) || isLinkedToMemory(path);
 
 export const asidePath = (runDir: string, name: string): string => join(runDir, `${name}.member`);
 
@@ -16,13 +19,13 @@ export const asidePath = (runDir: string, name: string): string => join(runDir, 
 export function memberPath(runDir: string, name: MemberFile): string {
   const path = join(runDir, name);
   if (isDirectory(path)) return asidePath(runDir, name);
-  return !existsSync(path) && existsSync(asidePath(runDir, name)) ? asidePath(runDir, name) : path;
+  return !isTaken(path) && isTaken(asidePath(runDir, name)) ? asidePath(runDir, name) : path;
 }
 
 /** Call before a start writes to the run directory. */
 export function makeRoomFor(runDir: string, key: string): void {
   const path = join(runDir, key);
   if (!NAMES.some((name) => name === key) || isDirectory(path)) return;
-  if (existsSync(path)) renameSync(path, asidePath(runDir, key));
+  if (isTaken(path)) renameSync(path, asidePath(runDir, key));
   mkdirSync(path, { mode: 0o700 });
 }

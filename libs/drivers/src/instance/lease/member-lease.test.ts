@@ -1,5 +1,17 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { closeSync, constants, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  constants,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execFileSync } from 'node:child_process';
@@ -11,7 +23,8 @@ import { startDetached } from '../../host/kernel/detached.js';
 import { MemberLease, requireLease } from './member-lease.js';
 import { type FenceAction, takeFenceActions } from './fence-journal.js';
 import { GuestMarks } from './guest-marks.js';
-import { memberContent, writeExtension } from './lease-file.js';
+import { memberContent, prepareLease, replaceContent, writeExtension } from './lease-file.js';
+import { isLinkedToMemory } from './lease-memory.js';
 import { Watchdog } from './watchdog.js';
 
 /** Tests the fence program, with plain processes instead of containers. */
@@ -104,6 +117,69 @@ test("a deputy's extension counts only until the daemon writes the lease", async
   lease.extend(inMs(0), 'e1');
   await until(() => isFrozen('c1'), WAIT_MS, 'the second freeze');
   expect(lease.current?.state).toBe('expired');
+});
+
+const memory = (): string => join(runDir, '.memory');
+
+function extendAsDeputy(untilNs: bigint): void {
+  const { current } = lease;
+  invariant(current !== undefined, 'there is a lease');
+  writeExtension(runDir, current, untilNs);
+}
+
+test('with a memory directory, only the extension of an expired lease writes to the run directory', () => {
+  prepareLease(runDir, memory());
+  lease.extend(inMs(60_000), 'e1');
+  utimesSync(runDir, 0, 0);
+  prepareLease(runDir, memory());
+  const [baseNs, untilNs] = [inMs(70_000), inMs(80_000)];
+  lease.prolong(baseNs);
+  extendAsDeputy(untilNs);
+  expect(lease.current).toEqual({ state: 'held', epoch: 'e1', baseNs, untilNs });
+  lease.extend(inMs(0), 'e1');
+  expect(statSync(runDir).mtimeMs).toBe(0);
+  extendAsDeputy(untilNs);
+  expect([lease.current?.state, isLinkedToMemory(join(runDir, 'lease.extended'))]).toEqual(['held', false]);
+});
+
+test('a running fence follows the lease into memory, and back to the file of an older daemon', async () => {
+  await startFrozen('c1');
+  const expired = textOf(join(runDir, 'lease'));
+  prepareLease(runDir, memory());
+  lease.extend(inMs(60_000), 'e1');
+  await until(() => !isFrozen('c1'), WAIT_MS, 'the thaw');
+  replaceContent(join(runDir, 'lease'), expired);
+  await until(() => isFrozen('c1'), WAIT_MS, 'the second freeze');
+  expect(lease.current?.state).toBe('expired');
+});
+
+test.each(['c1', 'lease'])(
+  'after a reboot with the instance %j, a lease in memory is expired, and an ended one stays ended',
+  async (key) => {
+    const reboot = (): void => {
+      rmSync(memory(), { recursive: true });
+      prepareLease(runDir, memory());
+    };
+    prepareLease(runDir, memory());
+    lease.extend(inMs(60_000), 'e1');
+    await instances.start(key, 'e1');
+    expect(lease.current?.state).toBe('held');
+    instances.end(key);
+    reboot();
+    expect(lease.current).toMatchObject({ state: 'expired', baseNs: 0n });
+    lease.end();
+    reboot();
+    expect(lease.current).toBeUndefined();
+  },
+);
+
+test('a copy of the run directory does not share the lease in memory', () => {
+  const [original, copy] = [mkdtempSync(join(runDir, '.original')), join(runDir, '.copy')];
+  prepareLease(original, memory());
+  new MemberLease(original, SIDECAR).extend(inMs(60_000), 'e1');
+  execFileSync('cp', ['-a', original, copy]);
+  prepareLease(copy, undefined);
+  expect([original, copy].map((dir) => new MemberLease(dir, SIDECAR).current?.state)).toEqual(['held', 'expired']);
 });
 
 test('the fence of an older release is replaced', async () => {

@@ -2,6 +2,7 @@
  * `incusd-deputy RUN-DIR`: renews the lease through the other members while this member's daemon does not. The fence starts it, and it
  * ends when the daemon has written the lease again. See docs/decisions/0093-freeze-first.md.
  */
+import { createWriteStream } from 'node:fs';
 // eslint-disable-next-line no-restricted-imports -- the daemon's clock would load NestJS
 import { setTimeout } from 'node:timers/promises';
 import { messageOf } from '@incus/base/fault.js';
@@ -12,6 +13,8 @@ import { DEPUTY_ROUND_MS } from '../terms.js';
 import { LeaseQuestions } from './lease-questions.js';
 
 const runDir = process.argv[2] ?? '';
+/** The fence's log. Renewals go on while its disk is stalled or full, so `process.stderr`, which blocks, will not do. */
+const output = createWriteStream('', { fd: 2, autoClose: false }).on('error', () => undefined);
 
 /** The daemon removes the orders before it lifts a fence. */
 const isInCharge = (lease: Lease): boolean => readDeputyOrders(runDir) !== undefined && readLease(runDir)?.baseNs === lease.baseNs;
@@ -34,7 +37,7 @@ async function main(): Promise<void> {
   const questions = new LeaseQuestions(orders);
   const logged = new Map<string, string>();
   const log = (address: string, text: string): void => {
-    if (logged.get(address) !== text) process.stderr.write(`deputy: ${address}: ${text}\n`);
+    if (logged.get(address) !== text) output.write(`deputy: ${address}: ${text}\n`);
     logged.set(address, text);
   };
   for (; isInCharge(lease); await setTimeout(DEPUTY_ROUND_MS)) {
