@@ -4,6 +4,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { notFound } from '@incus/base/fault.js';
 import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import { hasEgressLists } from '@incus/db/repositories/networks/egress.repository.js';
 import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { runProbes } from '@incus/drivers/host/checks/host-check.js';
@@ -16,6 +17,7 @@ import { StorageFacts } from '../../storage/pools/storage-facts.port.js';
 import { StoreOf } from '../../core/store.port.js';
 import { backupProbes } from './backup-probes.js';
 import { containerProbes } from './container-probes.js';
+import { leaseProbes } from './lease-probes.js';
 import { networkProbes } from './network-probes.js';
 import { containerSettingProbes, networkSettingProbes, vmSettingProbes } from './setting-probes.js';
 import { poolProbes, storageProbes } from './storage-probes.js';
@@ -44,10 +46,11 @@ export class DoctorService {
       runProbes('containers', { ...containerProbes(this.settings.paths), ...containerSettingProbes(server, own) }),
       this.machineChecks(own.filter(({ type }) => type === 'virtual-machine')),
       runProbes('vms', vmSettingProbes(server)),
-      runProbes('networks', { ...networkProbes(this.firewalls), ...networkSettingProbes(server) }),
+      runProbes('networks', { ...networkProbes(this.firewalls), ...networkSettingProbes(server, this.store.readNow(hasEgressLists)) }),
       runProbes('storage', storageProbes({ available: namesOf(this.storage.available()), used: namesOf(this.storage.used()) })),
       runProbes('storage', poolProbes(this.store.readNow((view) => listStoragePools(view, this.thisMember.id)))),
       runProbes('storage', this.store.readNow(listBackupRepositories).length === 0 ? {} : backupProbes(this.settings.paths.sidecar)),
+      runProbes('storage', leaseProbes(this.settings.paths)),
     ]);
     return areas.flat();
   }

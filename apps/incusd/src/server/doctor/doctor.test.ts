@@ -50,6 +50,12 @@ test('the tools for NVIDIA, lxcfs and TPM certificates are required once a setti
   expect(failed.map(({ name }) => name)).toEqual(expect.arrayContaining(['nvidia', 'lxcfs', 'swtpm-tools']));
 });
 
+test('HAProxy is required once there is an egress list', async () => {
+  expect(await check('haproxy')).toBeUndefined();
+  await slice.ok('POST', '/1.0/projects', { name: 'ci', config: { 'egress.allow': 'example.com' } });
+  expect(await check('haproxy')).toMatchObject({ status: 'error', detail: 'Egress lists need haproxy' });
+});
+
 test('a server that is not clustered refuses the name of a different member', async () => {
   expect((await slice.ask('GET', '/1.0/x-doctor?target=two')).error).toBe('Cluster member not found');
 });

@@ -17,8 +17,12 @@ export function containerSettingProbes(server: ConfigMap, instances: readonly In
   };
 }
 
-export const networkSettingProbes = (server: ConfigMap): Probes =>
-  ingressSettings(server) === undefined ? {} : { haproxy: () => probePrograms(['haproxy'], 'Routes', failure) };
+/** @param hasEgressLists Anywhere in the cluster, because an instance can move to this member. */
+export function networkSettingProbes(server: ConfigMap, hasEgressLists: boolean): Probes {
+  const hasRoutes = ingressSettings(server) !== undefined;
+  if (!hasRoutes && !hasEgressLists) return {};
+  return { haproxy: () => probePrograms(['haproxy'], hasRoutes ? 'Routes' : 'Egress lists', failure) };
+}
 
 export const vmSettingProbes = (server: ConfigMap): Probes =>
   tpmAuthorityOf(server) === undefined
