@@ -3,6 +3,7 @@ import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import type { HostCheck } from '@incus/api/host/doctor.js';
 import { hasProgram } from '../../tools/has-program.mjs';
 import { builtPackages } from '../fixtures/debian-packages.mjs';
 import { debianImage, networkedBusyboxImage } from '../fixtures/images/images.js';
@@ -44,6 +45,9 @@ describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('
   /** On a busy machine it says meanwhile that it waits. */
   const patientList = 'incus list --format csv --columns ns 2>/dev/null';
   const isActive = (unit: string): boolean => system.run('systemctl', 'is-active', unit).status === 0;
+  const leaseStatus = (): string | undefined =>
+    (JSON.parse(incus('query', '/1.0/x-doctor')) as HostCheck[]).find(({ name }) => name === 'lease')?.status;
+  const processes = (pattern: string): string => system.run('pgrep', '-af', pattern).output;
   /** What everything on the machine said since a mark. */
   const journal = (since: string): string => system.ok('journalctl', '-q', '-o', 'cat', `--after-cursor=${since}`);
   const mark = (): string => /^-- cursor: (.*)$/m.exec(system.ok('journalctl', '-n', '0', '--show-cursor'))?.[1] ?? '';
@@ -175,6 +179,18 @@ describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('
     system.shell('apt-get purge -y -q dnsmasq');
   });
 
+  test('with healing the lease is in memory, and on the disk while that is full', async () => {
+    const isOnDisk = (): boolean => system.run('realpath', '/var/lib/incus/run/lease').output.startsWith('/var/');
+    incus('config', 'set', 'core.https_address=127.0.0.1:8443');
+    incus('cluster', 'enable', 'one');
+    system.shell('cd /var/lib/incus/run; mount -t tmpfs -o size=16k full lease.memory; fallocate -l 16K lease.memory/filler');
+    incus('config', 'set', 'cluster.healing_threshold=20');
+    await until(() => processes('sidecar fence') !== '', 20_000, 'the fence');
+    expect([isOnDisk(), leaseStatus()]).toEqual([true, 'warning']);
+    system.shell('rm /run/incus-ts/*/filler');
+    await until(() => !isOnDisk(), 20_000, 'the next renewal');
+  });
+
   test('a reboot stops instances cleanly and starts them again', async () => {
     incus('image', 'import', '/root/debian.tar.gz', '--alias', 'debian');
     incus('launch', 'debian', 'guest');
@@ -187,10 +203,30 @@ describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('
     await until(() => incus('list', '--format', 'csv', '--columns', 'ns') === running, 60_000, 'the instances to run again');
     incus('exec', 'guest', '--', 'test', '-e', '/root/stopped-cleanly');
     expect(isActive('incus.service')).toBe(true);
+    expect(leaseStatus()).toBe('ok');
+  });
+
+  test('a removal with a stopped daemon ends the proxies, and leaves running instances their fence and DHCP', async () => {
+    const proxies = (): string => processes('haproxy .*/var/lib/incus|sidecar egress');
+    system.install(['haproxy']);
+    incus('config', 'set', 'ingress.address=127.0.0.1');
+    incus('config', 'set', 'web', 'egress.allow=example.test');
+    await until(
+      () => ['ingress.proxy', 'egress.member', 'sidecar egress'].every((name) => proxies().includes(name)),
+      20_000,
+      'the proxies',
+    );
+    const kept = (): string[] => ['sidecar fence', 'dnsmasq .*incusbr0', '/etc/haproxy'].map(processes);
+    system.shell('systemctl stop incusd.service');
+    const before = kept();
+    expect(system.shell('/var/lib/dpkg/info/incus-ts.prerm remove')).toContain('Instances keep running');
+    await until(() => proxies() === '', 5_000, 'the proxies to end');
+    expect(kept()).toEqual(before);
+    system.shell('systemctl start incusd.socket incusd.service');
   });
 
   test('a removal stops everything; a purge keeps instances, and nothing when there are none', () => {
-    const left = (): string => system.shell(`pgrep -af 'lxc monitor|dnsmasq|incus-ts' | grep -v pgrep || true`);
+    const left = (): string => processes('lxc monitor|dnsmasq|incus-ts|/var/lib/incus');
     system.ok('apt-get', 'remove', '-y', '-q', 'incus-ts');
     expect(left()).toBe('');
     expect(system.shell('systemctl show --property LoadState --value incus')).toBe('not-found\n');
@@ -203,10 +239,15 @@ describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('
     // One that starts with the daemon is neither stopped nor running yet.
     incus('admin', 'waitready');
     incus('delete', '--force', 'guest', 'old', 'web');
+    // Its helpers outlive it, as does the one that watches a floating address.
+    system.shell('systemctl stop incusd.service');
+    const sidecar = processes('sidecar fence').split(' ')[1];
+    expect(system.shell(`echo watch eth0 10.111.0.9 0 | ${sidecar} floating /var/lib/incus/run`)).toBe('ok\n');
     system.ok('apt-get', 'purge', '-y', '-q', 'incus-ts', 'incus-ts-client', 'incus-ts-node');
+    expect(system.shell('ip -o -4 address show eth0').match(/inet [\d.]+/g)).toEqual(['inet 10.111.0.2']);
     expect(left()).toBe('');
     const traces =
       '/var/lib/incus /var/log/incus /var/cache/incus /usr/lib/incus-ts /etc/dnsmasq.d/incus-ts /etc/dnsmasq.d-available/incus-ts';
-    expect(system.shell(`ls -d ${traces} 2>/dev/null || true; find /etc/systemd -name 'incusd*'`)).toBe('');
+    expect(system.shell(`ls -d ${traces} /run/incus-ts 2>/dev/null || true; find /etc/systemd -name 'incusd*'`)).toBe('');
   });
 });

@@ -177,7 +177,6 @@ export function ingressConfig(listeners: readonly Listener[]): string {
     ...globalSection('ingress'),
     `  maxconn ${CONNECTIONS_MAX}`,
     '  no strict-limits',
-    '  pidfile haproxy.pid',
     '  hard-stop-after 24h',
     '  ssl-default-bind-options ssl-min-ver TLSv1.2',
     '  ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20',
