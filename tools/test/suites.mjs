@@ -59,8 +59,8 @@ const PACKAGES = ['bin/', 'deploy/', 'package.json', 'tools/'];
 
 /** Unit tests outside the daemon that load it. */
 const WITH_DAEMON = ['apps/lxd-to-incus/', 'libs/client/src/incus.', ...below('libs/db/src')('repositories/admission/ transfer/')];
-const SYSTEM_VM_TESTS = system('virtual-machines. machine-');
-const VM_TESTS = [...SYSTEM_VM_TESTS, ...release('disk-views. machine-life. machine-moves. vm-arm64. vm-hardware. vm-saved-state.')];
+const BASIC_VM_TESTS = [...system('virtual-machines. machine-'), ...release('machine-nvram-nbd.')];
+const VM_TESTS = [...BASIC_VM_TESTS, ...release('disk-views. machine-life. machine-moves. vm-arm64. vm-hardware. vm-saved-state.')];
 /** Not those that damage the embedded log, or that need a majority of members. */
 const ETCD_TESTS = 'forming healing healing-lxc identity members moves objects openfga rejoin trust'
   .split(' ')
@@ -168,12 +168,17 @@ export const SUITES = [
   forRelease('clients', 'ansible. cli-stock-objects. client-70.', CLIENTS),
   forRelease(
     'cluster',
-    'cluster-rejoin-lxc. cluster-runbooks. cluster-tour. etcd- operators-day. placement. rebalance.',
+    'cluster-rejoin-lxc. cluster-runbooks. cluster-tour. cluster-usage. etcd- operators-day. placement. rebalance.',
     CLUSTER,
     daemon('instances/placement/'),
   ),
   forRelease('console', 'console-', CONSOLE),
-  forRelease('instances', 'dependent-volumes. disk-devices. foreign-disks. instance-settings. interruptions.', INSTANCES, STORAGE),
+  forRelease(
+    'instances',
+    'dependent-volumes. disk-devices. foreign-disks. instance-settings. interruptions. migration-stock.',
+    INSTANCES,
+    STORAGE,
+  ),
   forRelease('imports', 'guest-import', INSTANCES, STORAGE, CLIENTS),
   forRelease('journeys', 'journey-', CONSOLE, CLIENTS, daemon('stacks/ protection/')),
   forRelease('manual', 'manual.', ['README.md', 'docs/', 'test/manual/'], CLIENTS),
@@ -231,7 +236,7 @@ export const SUITES = [
     environment: { INCUS_TEST_SCREENSHOTS: '.build/screenshots' },
   },
   // On Debian 12 that is QEMU 7.2, here also for arm64 guests.
-  variant('qemu-host', SYSTEM_VM_TESTS, VMS, 'other QEMUs'),
+  variant('qemu-host', BASIC_VM_TESTS, VMS, 'other QEMUs'),
   ...Object.entries(NEWER_QEMU).map(([name, suite]) => ({
     ...variant(name, VM_TESTS, VMS, 'other QEMUs'),
     path: () => newerQemu(cache, suite),

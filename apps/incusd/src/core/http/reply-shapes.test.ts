@@ -91,7 +91,7 @@ function faults(value: unknown, type: string, where: string): string[] {
   });
 }
 
-/** Only a real QEMU and its firmware answer these: see test/system/machine-nvram-nbd.test.ts. */
+/** Only a real QEMU and its firmware answer these: see test/release/machine-nvram-nbd.test.ts. */
 const NEEDS_QEMU = /\/(nvram|bitmaps)\b/;
 
 const SERVED = servedRoutes(FEATURES)
