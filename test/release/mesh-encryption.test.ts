@@ -60,7 +60,7 @@ test('one key takes plain VXLAN off the LAN, and running instances get the small
   startCapture();
   await mesh.untilReaches('c1', 'c2');
   for (const name of ['c1', 'c2']) await mesh.untilWorks(name, 'grep -x 1370 /sys/class/net/eth0/mtu');
-  expect(mesh.inGuest('c1', 'ping -c1 -W5 -s 1422 c2').status).toBe(0);
+  expect(mesh.inGuest('c1', 'ping -4 -c1 -W5 -s 1422 c2').status).toBe(0);
   expect(captured().encrypted).toBeGreaterThan(0);
   expect(captured().plain).toBe(0);
 });
@@ -69,7 +69,7 @@ test('a restarted instance has an MTU that needs no fragments', async () => {
   pair.ok('restart', '--force', 'c1');
   await mesh.untilReaches('c1', 'c2');
   startCapture();
-  expect(mesh.inGuest('c1', 'cat /sys/class/net/eth0/mtu; ping -q -c1 -W5 -s 1342 c2').stdout).toMatch(/^1370\n[^]* 0% packet loss/);
+  expect(mesh.inGuest('c1', 'cat /sys/class/net/eth0/mtu; ping -4 -q -c1 -W5 -s 1342 c2').stdout).toMatch(/^1370\n[^]* 0% packet loss/);
   expect(meshFindings()).toEqual([]);
   expect(captured()).toMatchObject({ plain: 0, fragments: 0 });
   expect(pair.ok('admin', 'verify')).not.toContain('net0');

@@ -26,7 +26,7 @@ test('instances of different members reach each other by name, with the addresse
   expect(mesh.inGuest('c2', 'ip -4 -o addr show dev eth0').stdout).toContain(`${mesh.addressOf('c2')}/24`);
   expect(mesh.inGuest('c1', `nslookup ${mesh.addressOf('c2')}`).stdout).toContain('c2.incus');
   expect(mesh.inGuest('c1', 'cat /sys/class/net/eth0/mtu').stdout).toBe('1450');
-  expect(mesh.inGuest('c1', 'ping -c1 -W5 -s 1422 c2').status).toBe(0);
+  expect(mesh.inGuest('c1', 'ping -4 -c1 -W5 -s 1422 c2 2>&1').stdout).toContain(' 0% packet loss');
   expect(mesh.onHost('w', 'ip link show dev net0').status).not.toBe(0);
 });
 

@@ -1,13 +1,14 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { readLease } from '@incus/drivers/instance/lease/lease-file.js';
 import { enableHealing, formCluster, type StallingMember, threeMembers } from '../fixtures/stalling-cluster.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 /** The guests are processes under the real fence, in a shared pool on a healthy disk. The lease of m3 is on its system disk. */
 
 const THRESHOLD_S = 20;
-const GUESTS = ['kept', 'hung'];
+const GUESTS = ['kept', 'orphan', 'hung'];
 const folder = mkdtempSync('/tmp/incus-ts-stalled-healing-');
 const members = threeMembers(folder, ['--fake']);
 const [m1, m2, m3] = members;
@@ -27,9 +28,9 @@ async function setScheduler(value: string): Promise<void> {
     if (name !== 'm2') await m1.ask('PUT', `/1.0/cluster/members/${name}`, { roles, groups, config: { 'scheduler.instance': value } });
 }
 
-/** Fails as soon as the guest has ended. */
+/** Fails as soon as the guest has ended. A daemon that was writing at the freeze hangs, and its deputy renews the lease. */
 async function untilLeaseGrows(member: StallingMember, guest: string, seconds: number): Promise<void> {
-  const endS = (): number => Number.parseInt(readFileSync(join(member.dir, 'run/lease'), 'utf8'), 10) / 1e9;
+  const endS = (): number => Number(readLease(join(member.dir, 'run'))?.untilNs) / 1e9;
   const init = member.initOf(guest);
   const wantedS = endS() + seconds;
   await wait('the lease to be renewed', () => endS() > wantedS || member.initOf(guest) === undefined);
@@ -76,6 +77,17 @@ test('a guest of a stalled member runs on until a different member can take it',
   await untilLeaseGrows(m2, 'kept', 2 * THRESHOLD_S);
   await setScheduler('all');
   await wait('the failover', () => placesOf('kept').some((member) => member !== m2));
+}, 400_000);
+
+test('a guest runs on while the disk stalls and the daemon hangs', async () => {
+  await launch('orphan', m2);
+  await m2.freeze();
+  process.kill(m2.daemon.pid, 'SIGSTOP');
+  try {
+    await untilLeaseGrows(m2, 'orphan', 2 * THRESHOLD_S);
+  } finally {
+    process.kill(m2.daemon.pid, 'SIGCONT');
+  }
 }, 400_000);
 
 test('a guest ends before its failover although the disk of the fence is stalled', async () => {
