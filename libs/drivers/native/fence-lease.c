@@ -52,15 +52,29 @@ static long long extended(const char *run_dir, long long base)
 	return of_base == base && deadline > base ? deadline : base;
 }
 
+/* The lease can be a symlink into memory. Only the removal of that link ends it. */
+static bool is_link(const char *run_dir, const char *name)
+{
+	char path[PATH_MAX];
+	struct stat found;
+
+	snprintf(path, sizeof(path), "%s/%s", run_dir, name);
+	return lstat(path, &found) == 0 && S_ISLNK(found.st_mode);
+}
+
 struct lease lease_read(const char *run_dir)
 {
 	struct lease lease = { .state = LEASE_EXPIRED };
 	char text[256], boot[64], current[64];
 
 	if (member_read(run_dir, "lease", text, sizeof(text)) < 0) {
-		if (errno == ENOENT)
-			lease.state = LEASE_NONE;
-		return lease;
+		if (errno != ENOENT)
+			return lease;
+		if (!is_link(run_dir, "lease") && !is_link(run_dir, "lease.member"))
+			return (struct lease){ .state = LEASE_NONE };
+		/* The daemon may have created the link just now. */
+		if (member_read(run_dir, "lease", text, sizeof(text)) < 0)
+			return lease;
 	}
 	if (read_file("/proc/sys/kernel/random/boot_id", current, sizeof(current)) < 0)
 		return lease;

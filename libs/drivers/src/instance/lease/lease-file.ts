@@ -18,11 +18,14 @@ export interface Lease {
   readonly untilNs: bigint;
 }
 
+/** A lease whose link dangles. */
+const LOST: Lease = { state: 'expired', epoch: '0', baseNs: 0n, untilNs: 0n };
+
 export const nsOf = (ms: number): bigint => BigInt(ms) * 1_000_000n;
 
 export function readLease(runDir: string): Lease | undefined {
   const text = memberContent(runDir, 'lease');
-  if (text === undefined) return undefined;
+  if (text === undefined) return isLinkedToMemory(memberPath(runDir, 'lease')) ? LOST : undefined;
   const [base = '', boot = '', epoch = ''] = text.trim().split(' ');
   if (boot !== bootId()) return { state: 'expired', epoch, baseNs: 0n, untilNs: 0n };
   const baseNs = BigInt(base);
@@ -35,8 +38,8 @@ export function readLease(runDir: string): Lease | undefined {
 export function prepareLease(runDir: string, memoryParent: string | undefined): void {
   provideMemory(runDir, memoryParent);
   const path = memberPath(runDir, 'lease');
-  // A reboot has emptied the memory. The lease is then expired, like one on a disk.
-  if (isLinkedToMemory(path) && !existsSync(path)) writeLease(runDir, 0n, '0');
+  // A reboot has emptied the memory. Older releases would take the dangling link for no lease.
+  if (isLinkedToMemory(path) && !existsSync(path)) writeLease(runDir, LOST.untilNs, LOST.epoch);
 }
 
 export function writeLease(runDir: string, untilNs: bigint, epoch: string): void {

@@ -173,6 +173,19 @@ test.each(['c1', 'lease'])(
   },
 );
 
+test.each(['c1', 'lease'])('a lease whose memory is emptied under the instance %j expires', async (key) => {
+  prepareLease(runDir, memory());
+  lease.extend(inMs(60_000), 'e1');
+  await lease.guard();
+  await instances.start(key, 'e1');
+  rmSync(memory(), { recursive: true });
+  expect(() => requireLease(runDir, 'e1')).toThrow('has not heard from its cluster');
+  await until(() => ended.length > 0 || !guardRuns(), WAIT_MS, 'the fence to act');
+  expect(ended).toEqual([`${key}: fenced`]);
+  lease.extend(inMs(60_000), 'e2');
+  expect(lease.current?.state).toBe('held');
+});
+
 test('a copy of the run directory does not share the lease in memory', () => {
   const [original, copy] = [mkdtempSync(join(runDir, '.original')), join(runDir, '.copy')];
   prepareLease(original, memory());
