@@ -35,9 +35,13 @@ const NETWORK_TABLES = /^(networks_(config|acls|address_sets)|mesh_ports)/;
  */
 @Injectable()
 export class EgressReconciler implements AclEnforcer {
-  private readonly passes = new Loop(
+  private readonly passes: Loop = new Loop(
     () => this.pass(),
-    (err) => this.log.error({ err }, 'could not apply egress lists'),
+    (err) => {
+      this.log.error({ err }, 'could not apply egress lists');
+      // Ports may still be blocked.
+      this.passes.after(RETRY_MS);
+    },
   );
   private readonly failures = new ApplyFailures();
   private readonly warned = new Set<number>();

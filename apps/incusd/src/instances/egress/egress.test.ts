@@ -3,7 +3,10 @@ import { type InstanceEgress, pastEgressIn } from '@incus/api/instances/egress.j
 import type { Operation } from '@incus/api/server/operation.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { RoleHolder } from '../../../../../test/fixtures/role-holder.js';
+import { clock } from '../../core/clock.js';
 import { DrillSandboxes } from '../../protection/backups/restoring/drill-sandboxes.js';
+import { EgressReconciler } from './egress.reconciler.js';
+import { GatewayKeeper } from './gateway-keeper.js';
 import { RefusalRecords } from './refusal-records.js';
 
 let slice: DaemonSlice;
@@ -25,6 +28,17 @@ beforeAll(async () => {
   await slice.ok('POST', '/1.0/networks', { name: 'lan', config: { 'ipv4.address': '10.9.0.1/24', 'ipv6.address': 'none' } });
 });
 afterAll(() => slice.dispose());
+
+test('a failure to unblock ports is retried, also when no list is left', async () => {
+  const reconciler = slice.get(EgressReconciler);
+  await reconciler.reconcile();
+  const set = jest.spyOn(slice.get(GatewayKeeper).closedPorts, 'set').mockRejectedValueOnce(new Error('nft failed'));
+  const retried = new Promise((resolve) => set.mockImplementationOnce(async (ports) => resolve(ports)));
+  const after = jest.spyOn(clock, 'after').mockImplementationOnce((_ms, ring) => setTimeout(ring));
+  await reconciler.reconcile();
+  after.mockRestore();
+  expect(await retried).toEqual([]);
+});
 
 test.each([
   [{}, { type: 'nic', nictype: 'macvlan', parent: 'lan' }],
