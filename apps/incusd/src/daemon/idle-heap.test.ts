@@ -4,14 +4,14 @@ import { IdleHeap, v8Heap } from './idle-heap.js';
 describe('the heap of a daemon', () => {
   const LIVE = 60;
   const warn = jest.fn();
-  const collect = jest.fn(async () => void ([usedBytes, busyMs] = [LIVE, busyMs + 1_000]));
-  let [usedBytes, busyMs] = [0, 0];
+  const collect = jest.fn(async () => void ([heldBytes, busyMs] = [LIVE, busyMs + 1_000]));
+  let [heldBytes, busyMs] = [0, 0];
   let heap: IdleHeap;
 
   /** One period, in which the main thread works and leaves garbage. @returns The collections so far. */
   async function period(workMs: number, garbage: number): Promise<number> {
     busyMs += workMs;
-    usedBytes += garbage;
+    heldBytes += garbage;
     await jest.advanceTimersByTimeAsync(10_000);
     return collect.mock.calls.length;
   }
@@ -20,8 +20,8 @@ describe('the heap of a daemon', () => {
     jest.useFakeTimers();
     warn.mockClear();
     collect.mockClear();
-    [usedBytes, busyMs] = [LIVE, 2_000];
-    heap = new IdleHeap({ warn }, { usedBytes: () => usedBytes, busyMs: () => busyMs, collect });
+    [heldBytes, busyMs] = [LIVE, 2_000];
+    heap = new IdleHeap({ warn }, { heldBytes: () => heldBytes, busyMs: () => busyMs, collect });
     heap.start();
   });
 
@@ -35,9 +35,9 @@ describe('the heap of a daemon', () => {
     expect([await period(9_000, 40), await period(1_000, 10), await period(5, 0), await period(5, 0)]).toEqual([1, 1, 2, 2]);
   });
 
-  test('is left alone until work has added a third', async () => {
+  test('is left alone until work has added a quarter', async () => {
     await period(5, 0);
-    expect([await period(9_000, 19), await period(5, 0), await period(5, 1)]).toEqual([1, 1, 2]);
+    expect([await period(9_000, 14), await period(5, 0), await period(5, 1)]).toEqual([1, 1, 2]);
   });
 
   test('is collected once in five minutes under regular scrapes', async () => {

@@ -8,13 +8,13 @@ const PERIOD_MS = 10_000;
 /** The daemon is idle if its main thread worked for less than this share of a period. */
 const IDLE_SHARE = 0.1;
 /** Less growth is not worth a collection, which takes about a quarter of a second of CPU time. */
-const GROWTH_MIN = 4 / 3;
+const GROWTH_MIN = 1.25;
 /** Between two collections without a busy period. Regular scrapes would refill the heap at once. */
 const PAUSE_PERIODS = 30;
 
 export interface Heap {
-  /** With the buffers that its objects hold. */
-  usedBytes(): number;
+  /** Its pages, which V8's own collections leave in place, and the buffers of its objects. */
+  heldBytes(): number;
   /** How long the main thread has worked since the start. */
   busyMs(): number;
   collect(): Promise<void>;
@@ -28,7 +28,7 @@ export class IdleHeap {
   private readonly loop: Loop;
   private busyMs = 0;
   /** The smallest size since the last collection. Zero at first, because a start leaves garbage too. */
-  private liveBytes = 0;
+  private leastBytes = 0;
   private pausePeriods = 0;
 
   constructor(
@@ -51,17 +51,17 @@ export class IdleHeap {
   }
 
   private async look(): Promise<void> {
-    const [beforeMs, usedBytes] = [this.busyMs, this.heap.usedBytes()];
+    const [beforeMs, heldBytes] = [this.busyMs, this.heap.heldBytes()];
     this.busyMs = this.heap.busyMs();
-    this.liveBytes = Math.min(this.liveBytes, usedBytes);
+    this.leastBytes = Math.min(this.leastBytes, heldBytes);
     const isBusy = this.busyMs - beforeMs >= IDLE_SHARE * PERIOD_MS;
     this.pausePeriods = isBusy ? 0 : this.pausePeriods - 1;
-    if (isBusy || this.pausePeriods > 0 || usedBytes < GROWTH_MIN * this.liveBytes) return;
+    if (isBusy || this.pausePeriods > 0 || heldBytes < GROWTH_MIN * this.leastBytes) return;
     this.pausePeriods = PAUSE_PERIODS;
     try {
       await this.heap.collect();
     } finally {
-      this.liveBytes = this.heap.usedBytes();
+      this.leastBytes = this.heap.heldBytes();
       // The collection itself does not count as work.
       this.busyMs = this.heap.busyMs();
     }
@@ -69,9 +69,9 @@ export class IdleHeap {
 }
 
 export const v8Heap: Heap = {
-  usedBytes: () => {
-    const { used_heap_size: objects, external_memory: buffers } = getHeapStatistics();
-    return objects + buffers;
+  heldBytes: () => {
+    const { total_physical_size: pages, external_memory: buffers } = getHeapStatistics();
+    return pages + buffers;
   },
   busyMs: () => performance.eventLoopUtilization().active,
   // Unlike `gc()`, this collection also compacts the heap and unmaps its free pages. A session within the process opens no port.
