@@ -81,7 +81,7 @@ ${conditions}
 
 ## Limits
 
-- Runs on Node 20 are without AppArmor. The packages have Node 24, which starts more slowly and takes more memory: see [a server with the packages](benchmarks.md#a-server-with-systemd-and-apparmor).
+- AppArmor adds to a launch: see [a server with the packages](benchmarks.md#a-server-with-systemd-and-apparmor).
 - The speed of a virtual server varies, so compare figures only within one run.
 - VMs are emulated, and the members of a cluster share one host.
 
