@@ -51,7 +51,8 @@ export class IdleHeap {
   }
 
   private async look(): Promise<void> {
-    const [beforeMs, heldBytes] = [this.busyMs, this.heap.heldBytes()];
+    const beforeMs = this.busyMs;
+    const heldBytes = this.heap.heldBytes();
     this.busyMs = this.heap.busyMs();
     this.leastBytes = Math.min(this.leastBytes, heldBytes);
     const isBusy = this.busyMs - beforeMs >= IDLE_SHARE * PERIOD_MS;

@@ -132,7 +132,8 @@ test('with a memory directory, only the extension of an expired lease writes to 
   lease.extend(inMs(60_000), 'e1');
   utimesSync(runDir, 0, 0);
   prepareLease(runDir, memory());
-  const [baseNs, untilNs] = [inMs(70_000), inMs(80_000)];
+  const baseNs = inMs(70_000);
+  const untilNs = inMs(80_000);
   lease.prolong(baseNs);
   extendAsDeputy(untilNs);
   expect(lease.current).toEqual({ state: 'held', epoch: 'e1', baseNs, untilNs });
@@ -187,7 +188,8 @@ test.each(['c1', 'lease'])('a lease whose memory is emptied under the instance %
 });
 
 test('a copy of the run directory does not share the lease in memory', () => {
-  const [original, copy] = [mkdtempSync(join(runDir, '.original')), join(runDir, '.copy')];
+  const original = mkdtempSync(join(runDir, '.original'));
+  const copy = join(runDir, '.copy');
   prepareLease(original, memory());
   new MemberLease(original, SIDECAR).extend(inMs(60_000), 'e1');
   execFileSync('cp', ['-a', original, copy]);
