@@ -240,6 +240,8 @@ test('a copy in a shared pool is deleted with its fork, unless it has a differen
   await slice.ok('PUT', `${volumes}/unmarked-a`, { config: {} });
   await done(slice.ask('POST', volumes, { name: 'saved', source: { type: 'copy', pool: 'common', name: 'gone-a' } }));
   await slice.ok('PATCH', '/1.0/instances/gone', { devices: { saved: onCommon('saved') } });
+  const sent = await slice.ask('POST', '/1.0/instances/gone', { migration: true });
+  expect(sent.error).toMatch(/common\/gone-a.*a move would delete them/);
   for (const name of [...names, 'borrower', 'mixed']) await done(slice.ask('DELETE', `/1.0/instances/${name}`));
   expect(await slice.ok('GET', volumes)).toEqual(['lent-a', 'saved', 'unmarked-a', 'work'].map((name) => `${volumes}/${name}`));
 });

@@ -7,11 +7,11 @@ import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage
 import { customVolumeUsers } from '@incus/db/repositories/storage/volume-users.js';
 import type { View } from '@incus/db/store/store.js';
 
-const KEY = 'user.fork.owner';
+export const FORK_OWNER_KEY = 'user.fork.owner';
 
 /** It names the volume too, so it does not apply to a copy of the volume. */
 export const forkMark = (uuid: string, { pool, name }: Pick<StorageVolumeRecord, 'pool' | 'name'>): ConfigMap => ({
-  [KEY]: `${uuid}/${pool}/${name}`,
+  [FORK_OWNER_KEY]: `${uuid}/${pool}/${name}`,
 });
 
 /** The attached volumes that have the instance's mark, and no other user. */
@@ -19,7 +19,7 @@ export function forkCopiesOf(view: View, instance: InstanceRecord): StorageVolum
   const volumes = new DiskVolumes(view);
   return volumeDisks(instance.devices)
     .flatMap(([, disk]) => volumes.of(instance, disk) ?? [])
-    .filter((volume) => volume.config[KEY] === forkMark(instance.config['volatile.uuid'] ?? '', volume)[KEY])
+    .filter((volume) => volume.config[FORK_OWNER_KEY] === forkMark(instance.config['volatile.uuid'] ?? '', volume)[FORK_OWNER_KEY])
     .filter((volume, at, all) => all.findIndex(({ id }) => id === volume.id) === at)
     .filter((volume) => customVolumeUsers(view, volume).length === 1 && ownerOfDependent(view, volume) === undefined);
 }

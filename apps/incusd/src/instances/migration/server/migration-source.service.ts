@@ -22,7 +22,6 @@ import { LiveMoves } from '../live/live-moves.service.js';
 import { checkLiveAnswer, liveFields } from '../live/live-offer.js';
 import { ServerHandover } from './server-handover.service.js';
 import { type SentInstance, SourceOffers } from './source-offers.js';
-import { refuseMigratedDependents } from './no-dependents.js';
 
 export interface SourceOptions {
   /** Undefined: the target dials us. */
@@ -77,7 +76,7 @@ export class MigrationSourceService {
 
   private beginNow(caller: Caller, sent: SentInstance, options: SourceOptions, beforeTransfer?: () => Promise<void>): Operation {
     const { instance, snapshot } = sent;
-    refuseMigratedDependents((snapshot ?? instance).devices);
+    this.offers.requireWhole(sent);
     const isLive = options.live && snapshot === undefined && this.runtime.isRunning(instance.id);
     if (isLive) this.live.checkForServer(instance);
     this.transfers.types(this.specs.volumeOf(instance));

@@ -17,6 +17,7 @@ import { describeForBackup } from '../../listing/backup-description.js';
 import { InstancesService } from '../../listing/instances.service.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { ownInstance } from '../../lifecycle/own-instance.js';
+import { refuseMigratedDependents, refuseMigratedForkCopies } from './no-dependents.js';
 
 export interface SentInstance {
   readonly instance: InstanceRecord;
@@ -52,6 +53,12 @@ export class SourceOffers {
   /** @throws Fault as {@link ownInstance} */
   async requireHere({ instance }: SentInstance): Promise<void> {
     await ownInstance(this.store, this.thisMember, instance.id);
+  }
+
+  /** @throws Fault if it has volumes that would stay behind, and be deleted with it */
+  requireWhole({ instance, snapshot }: SentInstance): void {
+    if (snapshot === undefined) this.store.readNow((view) => refuseMigratedForkCopies(view, instance));
+    refuseMigratedDependents((snapshot ?? instance).devices);
   }
 
   /** Reads the source again: it may have been renamed or changed during the wait for the lock. */
