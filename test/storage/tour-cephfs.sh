@@ -28,7 +28,7 @@ incus fork web1 trial
 incus exec trial -- sh -c 'echo forked >>/uploads/file'
 is "$(incus exec trial -- cat /uploads/file | xargs)" 'old new forked'
 incus delete --force trial
-is "$(incus storage volume list shared --format csv -c n)" uploads
+is "$(incus storage volume list shared --format csv -c n | xargs)" 'uploads uploads/first'
 echo 'passed: a fork has its own copy of a volume'
 
 incus config device add web1 direct disk source=cephfs:suite/incus/custom/default_uploads path=/direct
