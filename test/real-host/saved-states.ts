@@ -40,7 +40,10 @@ export function newServer(kept = process.env['INCUS_TEST_KEEP_SERVER'] ?? ''): S
 export async function startServer(server: Server, from: StartingPoint): Promise<void> {
   if (server.emulator.isRunning) return;
   await powerOn(server, await (from === 'booted' ? bootedState() : initializedState()));
-  if (from === 'initialized') await server.ok('systemctl start incusd');
+  // It fires 15 minutes after a boot, and its service fails if a reboot interrupts it.
+  await server.ok('systemctl mask --no-reload --now systemd-tmpfiles-clean.timer');
+  // The clock has jumped by the age of the saved state, and nothing expires by a distrusted time.
+  if (from === 'initialized') await server.ok('systemctl start incusd; incus admin accept-clock');
 }
 
 export async function stopServer({ emulator }: Server): Promise<void> {
