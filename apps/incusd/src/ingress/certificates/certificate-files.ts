@@ -14,6 +14,7 @@ const CERTIFICATES_MAX = 10;
 /** HAProxy's runtime API takes one buffer of 16 KiB. */
 const PEM_MAX = 12 * 1024;
 const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
+const STRONG_SIGNATURES = ['SHA-256', 'SHA-384', 'SHA-512', 'EdDSA', 'Ed25519', 'Ed448'];
 
 export interface ReadCertificate extends CertificateFacts, KeyPair {
   /** A CA has signed it, and the files have no certificate of that CA. */
@@ -21,9 +22,9 @@ export interface ReadCertificate extends CertificateFacts, KeyPair {
 }
 
 /** Takes certificates and key in any order, in either field. @throws Fault `invalid`, which quotes nothing of the key */
-export function readCertificateFiles({ certificate, key = '' }: RouteCertificatesPost, nowMs: number): ReadCertificate {
+export async function readCertificateFiles({ certificate, key = '' }: RouteCertificatesPost, nowMs: number): Promise<ReadCertificate> {
   try {
-    return read(`${certificate}\n${key}`, nowMs);
+    return await read(`${certificate}\n${key}`, nowMs);
   } catch (error) {
     const text = error instanceof Fault ? error.message : `The certificate cannot be used: ${messageOf(error)}`;
     throw invalid(
@@ -33,7 +34,7 @@ export function readCertificateFiles({ certificate, key = '' }: RouteCertificate
   }
 }
 
-function read(text: string, nowMs: number): ReadCertificate {
+async function read(text: string, nowMs: number): Promise<ReadCertificate> {
   if (text.length > TEXT_MAX) throw invalid(`Certificate and key are larger than ${TEXT_MAX / 1024} KiB`);
   const blocks = blocksOf(text);
   const pems = blocks.filter((block) => /^-----BEGIN [A-Z0-9 ]*CERTIFICATE-/.test(block));
@@ -48,12 +49,14 @@ function read(text: string, nowMs: number): ReadCertificate {
   refuseExpired(leaf, 'The certificate', nowMs);
   const chain = chainOf(leaf, all);
   // Clients have the root, whose own signature may be weak.
-  const certificate = chain.filter((one) => one === leaf || one.subject !== one.issuer).join('');
+  const served = chain.filter((one) => one === leaf || one.subject !== one.issuer);
+  const certificate = served.join('');
   const key = privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
   const facts = factsOf(certificate);
   if (Number.isNaN(facts.startsMs + facts.expiresMs)) throw invalid('The certificate has invalid dates');
   if (facts.names.length === 0) throw invalid('The certificate has no DNS name in subjectAltName. Browsers ignore the common name');
   requireLoadable({ certificate, key });
+  await requireStrongSignatures(served);
   return { ...facts, certificate, key, lacksIssuer: chain.length === 1 && leaf.subject !== leaf.issuer };
 }
 
@@ -103,5 +106,17 @@ function requireLoadable({ certificate, key }: KeyPair): void {
   } catch (error) {
     if (!/too (weak|small)/.test(messageOf(error))) throw error;
     throw invalid('The certificate or its chain is too weak: it has a signature with SHA-1 or MD5, or an RSA key below 2048 bits');
+  }
+}
+
+/** A newer OpenSSL than the proxy's loads a certificate whatever its signature is. */
+async function requireStrongSignatures(chain: readonly X509Certificate[]): Promise<void> {
+  await import('reflect-metadata');
+  const x509 = await import('@peculiar/x509');
+  for (const { raw } of chain) {
+    const algorithm: { name?: string; hash?: { name: string } } = new x509.X509Certificate(raw).signatureAlgorithm;
+    const { name = '' } = algorithm.hash ?? algorithm;
+    if (!STRONG_SIGNATURES.includes(name))
+      throw invalid(`The certificate or its chain has a signature that is too weak or unknown (${name}). Have it signed with SHA-256`);
   }
 }

@@ -55,7 +55,8 @@ export class RouteCertificatesService {
   /** A second upload of a certificate replaces its chain. */
   async add(caller: Caller, post: RouteCertificatesPost): Promise<RouteCertificate> {
     this.peers.gate.require('ingress', 'upload a certificate');
-    const upload = { ...readCertificateFiles(post, clock.nowMs()), source: 'upload', caUrl: '', project: caller.project } as const;
+    const read = await readCertificateFiles(post, clock.nowMs());
+    const upload = { ...read, source: 'upload', caUrl: '', project: caller.project } as const;
     await this.store.transaction(async (tx) => {
       const projectId = getProject(tx, caller.project).id;
       deleteRouteCertificate(tx, projectId, upload.fingerprint);

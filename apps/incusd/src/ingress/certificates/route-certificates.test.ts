@@ -76,7 +76,8 @@ test("every host gets a certificate of the cluster's CA that passes strict verif
   expect(all.map(({ pem, hosts }) => execFileSync('openssl', [...verify, ...hosts], { input: pem }).toString())).toEqual(
     Array(3).fill('stdin: OK\n'),
   );
-  const facts = all.map(({ pem }) => factsOf(readCertificateFiles({ certificate: pem }, Date.now()).certificate));
+  const read = await Promise.all(all.map(({ pem }) => readCertificateFiles({ certificate: pem }, Date.now())));
+  const facts = read.map(({ certificate }) => factsOf(certificate));
   expect(slice.store.readNow(listRouteCertificates)).toMatchObject(facts);
   expect(['shop.test', 'wiki', long].map((host) => checkOf(host).status)).toEqual(['warning', 'ok', 'ok']);
 });

@@ -133,7 +133,7 @@ export class RouteOrders {
       await this.account.prepare(order, signal);
       const pair = await this.account.order(order, signal);
       isIssued = true;
-      const read = readCertificateFiles(pair, this.time.nowMs());
+      const read = await readCertificateFiles(pair, this.time.nowMs());
       if (!read.names.includes(host) || this.time.nowMs() >= renewalMs(read))
         throw new Error('The new certificate lacks the host, or is near its end. Check the clock of the server');
       const issued = { ...read, names: [host], projectId, source: 'acme', caUrl: order.caUrl } as const;
