@@ -27,10 +27,11 @@ class RunningTest {
 /** @template T @param {() => T} load Loads jest-circus. */
 export function withoutAsyncContext(load) {
   const { AsyncLocalStorage } = hooks;
-  Object.assign(hooks, { AsyncLocalStorage: RunningTest });
+  // From Node 22 on, the property has no setter.
+  Object.defineProperty(hooks, 'AsyncLocalStorage', { value: RunningTest });
   try {
     return load();
   } finally {
-    Object.assign(hooks, { AsyncLocalStorage });
+    Object.defineProperty(hooks, 'AsyncLocalStorage', { value: AsyncLocalStorage });
   }
 }
