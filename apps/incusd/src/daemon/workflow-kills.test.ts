@@ -10,11 +10,14 @@ import { Fault } from '@incus/base/fault.js';
 import { type Answer, DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { markedVma } from '../../../../test/fixtures/images/foreign-guests.js';
 import { quickRepository } from '../../../../test/fixtures/restic-repository.js';
+import { testIf } from '../../../../test/fixtures/skip.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { type KindName, workflowKinds } from './workflow-kinds.js';
 import type { WorkflowKind } from '../core/workflows/workflow-kind.js';
 
 jest.setTimeout(180_000);
+
+const asRoot = testIf(process.geteuid?.() === 0, 'needs root to make a backup');
 
 const STACK = '/1.0/x-stacks/shop';
 const VAULT = '/1.0/x-backup-repositories/vault';
@@ -134,16 +137,19 @@ afterEach(async () => {
   for (const path of [`${slice.dir}-vault`, hostDirectory()]) rmSync(path, { recursive: true, force: true });
 });
 
-test.each(Object.entries(SCENARIOS))('%s ends whole after a crash at each step', async (name, { prepare, begin, expected }) => {
-  await prepare?.();
-  for (const index of stepsOf(name as KindName).keys()) {
-    const step = stepsOf(name as KindName)[index]!;
-    await crashAfter(step, begin);
-    expect([step.name, await outcome()]).toEqual([step.name, { ...AS_CREATED, ...expected(step.name) }]);
-  }
-});
+for (const [name, { prepare, begin, expected }] of Object.entries(SCENARIOS)) {
+  const declare = prepare === backUp ? asRoot : test;
+  declare(`${name} ends whole after a crash at each step`, async () => {
+    await prepare?.();
+    for (const index of stepsOf(name as KindName).keys()) {
+      const step = stepsOf(name as KindName)[index]!;
+      await crashAfter(step, begin);
+      expect([step.name, await outcome()]).toEqual([step.name, { ...AS_CREATED, ...expected(step.name) }]);
+    }
+  });
+}
 
-test('the restore of a stack is removed after a crash, except for a path that the user has replaced', async () => {
+asRoot('the restore of a stack is removed after a crash, except for a path that the user has replaced', async () => {
   const host = hostDirectory();
   const fill = (name: string): void => void mkdirSync(join(host, name, 'content'), { recursive: true });
   for (const name of ['restored', 'replaced']) {

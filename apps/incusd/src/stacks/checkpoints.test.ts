@@ -8,6 +8,7 @@ import { getInstance } from '@incus/db/repositories/instances/instances.reposito
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { WriterHolds } from '../instances/snapshots/writer-holds.js';
+import { testIf } from '../../../../test/fixtures/skip.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { VolumeLocks } from '../storage/custom-volumes/volume-locks.js';
 import { PoolMounts } from '../storage/pools/pool-mounts.js';
@@ -16,6 +17,8 @@ import { HostPathCopies } from './apply/updates/host-path-copies.js';
 
 // A copy of a host path waits for all writes to the file system.
 jest.setTimeout(120_000);
+
+const asRoot = testIf(process.geteuid?.() === 0, 'needs root to copy a host path');
 
 const ON_VOLUME = { data: { type: 'disk', pool: 'pool', source: 'data', path: '/data' } };
 const BROKEN = { 'limits.kernel.nofile': '200' };
@@ -83,7 +86,7 @@ test.each([
   expect(actions.slice(0, 2)).toEqual([expect.stringContaining(action), expect.stringContaining('volume-snapshot-created')]);
 });
 
-test('a rollback brings included host paths back, keeps what it replaces, and names the others', async () => {
+asRoot('a rollback brings included host paths back, keeps what it replaces, and names the others', async () => {
   const files = [host('data/table'), host('file'), host('other/table')];
   const writeAll = (text: string): void => {
     for (const file of files) writeFileSync(file, text);
@@ -144,7 +147,7 @@ async function interruptRestore(): Promise<void> {
 
 const startApp = async (): Promise<string> => slice.outcome(await slice.ask('PUT', '/1.0/instances/app/state', { action: 'start' }));
 
-test('nothing starts on a half-filled host path, and an apply first restores it, also without the snapshots', async () => {
+asRoot('nothing starts on a half-filled host path, and an apply first restores it, also without the snapshots', async () => {
   await interruptRestore();
   expect(await startApp()).toContain('run "incus stack rollback shop"');
   for (const url of await slice.ok<string[]>('GET', '/1.0/instances/app/snapshots'))
@@ -153,7 +156,7 @@ test('nothing starts on a half-filled host path, and an apply first restores it,
   expect(readFileSync(host('data/table'), 'utf8')).toBe('orders');
 });
 
-test('a rollback ends a restore whose copy is gone, and starts nothing', async () => {
+asRoot('a rollback ends a restore whose copy is gone, and starts nothing', async () => {
   await interruptRestore();
   rmSync(join(slice.dir, 'stack-data'), { recursive: true });
   expect(await apply(service('app', bind('data', INCLUDED)))).toContain('run "incus stack rollback"');
@@ -161,7 +164,7 @@ test('a rollback ends a restore whose copy is gone, and starts nothing', async (
   expect(await startApp()).toBe('');
 });
 
-test('a stack goes down although the copy for its restore is gone', async () => {
+asRoot('a stack goes down although the copy for its restore is gone', async () => {
   await interruptRestore();
   rmSync(join(slice.dir, 'stack-data'), { recursive: true });
   expect(await slice.outcome(await slice.ask('DELETE', '/1.0/x-stacks/shop'))).toBe('');
