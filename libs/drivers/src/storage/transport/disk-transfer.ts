@@ -24,9 +24,9 @@ export async function sendDisk(
   { type, signal, onProgress, isContentLater = false }: DiskOptions & { readonly isContentLater?: boolean | undefined },
 ): Promise<void> {
   const path = await requireDisk(directory);
-  const disk = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW);
   const hasHoles = type.features.includes(WITH_HOLES);
   if (isContentLater && !hasHoles) throw new Fault('internal', 'The target does not know disks whose content follows');
+  const disk = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW);
   const pieces = async function* (): AsyncGenerator<Buffer> {
     const size = await bytesOfDisk(path);
     const content = isContentLater ? [] : hasHoles ? fullPieces(disk, size) : allPieces(disk);
