@@ -133,6 +133,12 @@ function instanceOf(listed: ListedInstance, world: World, markers: Markers): Ins
     }
     return found;
   };
+  const unfitDisksOf = ({ devices }: Configured): string[] =>
+    Object.entries(devices).flatMap(([device, { source = '', pool = '', path }]) => {
+      const volume = world.volumes[volumeKey({ project, member, pool, name: source })];
+      return volume === undefined || (volume.type === 'filesystem') === (path !== undefined) ? [] : [device];
+    });
+  const unfitDisks = Object.fromEntries((listed.snapshots ?? []).map((one) => [one.name, unfitDisksOf(one)]));
   const snapshots = Object.fromEntries((listed.snapshots ?? []).map((one) => [one.name, contentOf(one, markers.read(place, one.name))]));
   return {
     ...place,
@@ -141,6 +147,6 @@ function instanceOf(listed: ListedInstance, world: World, markers: Markers): Ins
     routes: routesOf(listed.config).map(routeName).sort().join(),
     ...contentOf(listed, markers.read(place)),
     snapshots,
-    hints: { ...hintsOf(listed, `/instances/${name}`), keepsRoutes: keepsRoutes(listed) },
+    hints: { ...hintsOf(listed, `/instances/${name}`), keepsRoutes: keepsRoutes(listed), unfitDisks },
   };
 }

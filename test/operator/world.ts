@@ -46,6 +46,8 @@ export interface Hints {
   completeReplicas?: string[];
   /** No restore of one of its snapshots can change its routes. */
   keepsRoutes?: boolean;
+  /** By snapshot: the disks whose source now names a volume of a different content type. A restore does not attach it. */
+  unfitDisks?: Record<string, string[]>;
   /** Of a bucket. */
   accessKey?: string | undefined;
   /** `incus apply --prune` may delete it. */

@@ -7,8 +7,10 @@ import {
   type Instance,
   instanceKey,
   isEmpty,
+  NOTHING,
   type Place,
   requireThat,
+  type Snapshot,
   take,
   type Volume,
   volumeKey,
@@ -37,11 +39,17 @@ function rename(snapshots: Record<string, unknown>, from: string, to: string): v
 
 export function restoreInstance(place: Place, name: string): Step {
   const instanceIn = (world: World): Instance => get(world.instances, instanceKey(place));
+  const snapshotIn = (world: World): Snapshot => {
+    const { snapshots, hints } = instanceIn(world);
+    const snapshot = structuredClone(get(snapshots, name));
+    for (const disk of hints.unfitDisks?.[name] ?? []) snapshot.disks[disk] = NOTHING;
+    return snapshot;
+  };
   return {
     command: `snapshot restore ${place.name} ${name} ${inProject(place)}`,
     effect(world) {
       const instance = instanceIn(world);
-      const snapshot = structuredClone(get(instance.snapshots, name));
+      const snapshot = snapshotIn(world);
       const present = dependentsOf(world, instance);
       for (const disk of Object.keys(snapshot.dependents)) {
         const volume = present[disk];
@@ -54,7 +62,7 @@ export function restoreInstance(place: Place, name: string): Step {
     },
     mayFail: (world) => ({
       ...blockVolumeReason(world, get(instanceIn(world).snapshots, name), instanceKey(instanceIn(world))),
-      'it could not start again': instanceIn(world).status === 'Running' && isBroken(get(instanceIn(world).snapshots, name)),
+      'it could not start again': instanceIn(world).status === 'Running' && isBroken(snapshotIn(world)),
     }),
   };
 }
