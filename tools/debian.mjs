@@ -36,6 +36,8 @@ export const RUN_PACKAGES = [
   'attr',
   'btrfs-progs',
   'busybox-static',
+  // The quickstart prints a command that uses it.
+  'curl',
 ];
 /** To run VMs. */
 export const VIRTUAL_MACHINE_PACKAGES = ['qemu-system-x86', 'qemu-utils', 'ovmf', 'seabios', 'swtpm', 'swtpm-tools', 'genisoimage'];
@@ -46,7 +48,6 @@ export const TEST_PACKAGES = [
   'apparmor',
   'debootstrap',
   'dpkg-dev',
-  'curl',
   'jq',
   'sqlite3',
   'openssl',
