@@ -1,6 +1,6 @@
 /** Imports of guests from a different hypervisor. */
 import { isInService, putInstance, putVolume } from '../relations.js';
-import { instanceKey, PROXMOX_FILE, SHARED_POOL, type Volume, volumeKey } from '../world.js';
+import { instanceKey, MEMBERS, PROXMOX_FILE, SHARED_POOL, type Volume, volumeKey } from '../world.js';
 import { newInstance } from './instances.js';
 import { inProject, type StepKind } from './step.js';
 
@@ -24,7 +24,7 @@ export const GUEST_STEPS: Record<string, StepKind> = {
           });
           putVolume(world, volume);
         },
-        mayFail: (world) => ({ 'an evacuated member takes no instance': !isInService(world, chosen.member) }),
+        mayFail: (world) => ({ 'all members are evacuated': !MEMBERS.some((member) => isInService(world, member)) }),
       };
     },
   },

@@ -107,10 +107,13 @@ test('a VM without its boot disk is refused. Forced, it keeps its tasks and its 
   });
 });
 
-test('a guest does not boot on an evacuated member', async () => {
+test('an evacuated member imports a guest, and says that it cannot start yet', async () => {
   await slice.becomeMember();
   const [member] = await slice.ok<string[]>('GET', '/1.0/cluster/members');
   expect(await slice.outcome(await slice.ask('POST', `${member}/state`, { action: 'evacuate', mode: 'stop' }))).toBe('');
   const plan = await planOf(`${CONTAINER}ip=dhcp`, { 'x-incus-name': 'late' });
-  expect(plan?.problems).toMatchObject([{ topic: 'boots', blocks: true, x_field: 'target' }]);
+  expect(plan?.problems).toMatchObject([{ topic: 'boots', blocks: false, x_field: 'target' }]);
+  const vma = Buffer.concat([...vmaParts(`${VM}scsi0: local:a`, { 'drive-scsi0': diskInMemory(Buffer.alloc(2 ** 20)) })]);
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/instances', vma, { ...UPLOAD, 'x-incus-name': 'late' }))).toBe('');
+  expect(await slice.ok('GET', '/1.0/instances/late')).toMatchObject({ status: 'Stopped' });
 });

@@ -71,7 +71,7 @@ interface Planned {
 const PROFILES = ['default'];
 const IS_EVACUATED = {
   topic: 'boots',
-  blocks: true,
+  blocks: false,
   message: 'The cluster member is evacuated, and starts no instance until it is restored',
   x_field: 'target',
   x_actions: [{ label: 'Choose a different member', flag: '--target MEMBER' }],
