@@ -309,6 +309,8 @@ export class InstanceRuntime {
   /** Records that the instance arrives from a different member. */
   arrive(id: number): void {
     this.departed.delete(id);
+    // It has been on a different member since the fence stopped it, so its move decides whether it starts.
+    this.fenced.delete(id);
   }
 
   noteFenced(id: number): void {

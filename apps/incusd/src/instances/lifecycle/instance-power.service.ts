@@ -49,8 +49,7 @@ export class InstancePowerService {
         case 'start':
           // A request names its instance, and a rename may have come first.
           if (caller !== undefined && instance.name !== given.name) throw notFound('Instance not found');
-          await this.starts.start(caller, instance, signal, { isStateful: put.stateful });
-          return this.policies.resetCount(instance.id);
+          return this.start(caller, instance, signal, put.stateful);
         case 'stop':
           if (this.runtime.awaitingOthers.delete(instance.id) || isWaiting || this.policies.awaitsRestore(instance))
             return this.policies.stopWaiting(instance, options.record);
@@ -69,6 +68,19 @@ export class InstancePowerService {
           return unreachable(action, 'action');
       }
     });
+  }
+
+  /** For the daemon's own starts. It succeeds if a different start has taken the lock first. */
+  async ensureRunning(caller: Caller | undefined, given: InstanceRecord, signal: AbortSignal, isStateful = false): Promise<void> {
+    await this.queue.run(given, { activity: 'start', graceMs: undefined, record: { caller, event: 'instance-stopped' } }, async () => {
+      const instance = await this.queue.settled(given);
+      if (!this.runtime.isRunning(instance.id)) await this.start(caller, instance, signal, isStateful);
+    });
+  }
+
+  private async start(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal, isStateful: boolean): Promise<void> {
+    await this.starts.start(caller, instance, signal, { isStateful });
+    return this.policies.resetCount(instance.id);
   }
 }
 

@@ -7,7 +7,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { InstancePowerService } from './instance-power.service.js';
 import { InstanceStopService, KILL } from './instance-stop.service.js';
-import { hostShutdownMs, PLAIN_START, STOP_TIMEOUT_MS } from './power-actions.js';
+import { hostShutdownMs, STOP_TIMEOUT_MS } from './power-actions.js';
 import { PowerQueue } from './power-queue.js';
 import { type StopRecord, StopRecords } from './stop-records.js';
 
@@ -66,10 +66,10 @@ export class MaintenancePower {
     });
   }
 
-  /** An instance with a saved state resumes from it. */
+  /** An instance with a saved state resumes from it. Safe to repeat. */
   async startAgain(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void> {
     const stateful = (await this.memory.has(instance)) && isTrue(instance.expandedConfig['migration.stateful']);
-    return this.power.apply(caller, instance, { ...PLAIN_START, stateful }, signal);
+    return this.power.ensureRunning(caller, instance, signal, stateful);
   }
 
   private async endWithin(instance: InstanceRecord, graceMs: number): Promise<void> {

@@ -39,9 +39,8 @@ export class FenceRecovery {
     for (const id of this.runtime.takeFenced()) {
       const instance = this.store.readNow((view) => findInstanceById(view, id));
       if (instance?.nodeId !== this.thisMember.id || this.thisMember.isEvacuated) continue;
-      const put = { action: 'start', timeout: -1, force: false, stateful: false };
       void this.power
-        .apply(undefined, instance, put, signal)
+        .ensureRunning(undefined, instance, signal)
         .catch((error: unknown) => this.log.error({ err: error, instance: instance.name }, 'could not start an instance after fencing'));
     }
   }

@@ -148,7 +148,7 @@ export class RestoreWorkflow {
     const failures: Error[] = [];
     for (const instance of stopped.flatMap((id) => this.findHere(id) ?? [])) {
       if (this.runtime.isRunning(instance.id)) continue;
-      await this.power.apply(context, instance, PLAIN_START, new AbortController().signal).catch((error: unknown) => {
+      await this.power.ensureRunning(context, instance, new AbortController().signal).catch((error: unknown) => {
         failures.push(faultFrom(`Instance ${quote(instance.name)} did not start again`, error));
       });
     }
