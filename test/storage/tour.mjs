@@ -227,6 +227,9 @@ const XZ_MAGIC = Buffer.from('fd377a585a00', 'hex');
  */
 export const exchangeInMachine = (stock, parts) =>
   inMachine('exchange.sh', `PARTS='${parts.join(' ')}'`, {
+    ...LEAN,
+    // On a CPU that is slower to emulate, stock misses its own 10 s limit for the start of rsync.
+    hardware: ['-smp', '1', '-cpu', 'qemu64,+svm,+npt'],
     image: 'devices',
     modules: ['bridge', 'veth', 'tun', 'kvm_amd', 'vhost_vsock', 'vhost_net'],
     memoryMib: 4096,
