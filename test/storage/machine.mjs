@@ -25,6 +25,8 @@ const DISK_BYTES = 4 * 1024 ** 3;
 const KERNEL_OPTIONS = 'console=ttyS0 panic=-1 no_timer_check tsc=reliable cryptomgr.notests norandmaps';
 /** Options for a VM without nested VMs. One plain CPU is faster to emulate. */
 export const LEAN = { hardware: ['-smp', '1', '-cpu', 'qemu64'], kernelOptions: 'mitigations=off init_on_alloc=0' };
+/** The same CPU with the features that KVM needs for nested VMs. */
+export const NESTING_CPU = ['-smp', '1', '-cpu', 'qemu64,+svm,+npt'];
 /** What the files of the payload may need beside their own size. */
 const SLACK_BYTES = 32 * 1024 ** 2;
 

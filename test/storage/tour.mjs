@@ -10,7 +10,7 @@ import { cache } from '../fixtures/images/debian-tree.mjs';
 import { enterOwnNetwork, withCephOutside } from './ceph-machine.mjs';
 import { addCephfs } from './cephfs-servers.mjs';
 import { withInstalledProduct } from './installed-product.mjs';
-import { LEAN, runInMachine } from './machine.mjs';
+import { LEAN, NESTING_CPU, runInMachine } from './machine.mjs';
 
 /**
  * @import { MachineOptions } from './machine.mjs'
@@ -96,7 +96,7 @@ export function takeoverInMachine(source, kinds, modules, match) {
     memoryMib: 4096,
     ...LEAN,
     // The source wants KVM, and runs nothing with it.
-    hardware: ['-smp', '1', '-cpu', 'qemu64,+svm,+npt'],
+    hardware: NESTING_CPU,
     folders: { [`stock-${source}`]: join(cache, `stock-${source}`), 'libraries/libuv.so.1': libraryFile('libuv.so.1') },
   });
 }
@@ -229,7 +229,7 @@ export const exchangeInMachine = (stock, parts) =>
   inMachine('exchange.sh', `PARTS='${parts.join(' ')}'`, {
     ...LEAN,
     // On a CPU that is slower to emulate, stock misses its own 10 s limit for the start of rsync.
-    hardware: ['-smp', '1', '-cpu', 'qemu64,+svm,+npt'],
+    hardware: NESTING_CPU,
     image: 'devices',
     modules: ['bridge', 'veth', 'tun', 'kvm_amd', 'vhost_vsock', 'vhost_net'],
     memoryMib: 4096,
