@@ -112,6 +112,8 @@ export class InstanceRuntime {
   readonly trials = new Map<number, Trial>();
   /** Stopped instances that the daemon will start once a different one is ready. A start or a stop ends that. */
   readonly awaitingOthers = new Set<number>();
+  /** Forks of VMs that still have their parent's machine ID. */
+  readonly awaitingIdentity = new Set<number>();
   readonly exports = new RunningExports();
   private readonly listeners = new Set<(id: number) => void>();
   private readonly thawListeners: ((id: number) => void)[] = [];

@@ -213,6 +213,21 @@ test('the fork of a VM first boots without a network to get its machine ID, also
   expect(await slice.ask('GET', '/1.0/instances/vm/x-commands')).toMatchObject({ status: 501 });
 });
 
+test('the fork of a VM has no network if it restarts before it has its machine ID', async () => {
+  await create('restless', { type: 'virtual-machine', start: true, devices: { eth0: { type: 'nic', nictype: 'p2p' } } });
+  const driver = slice.get(InstanceRuntime).driver('virtual-machine');
+  const original = driver.exec.bind(driver);
+  const start = jest.spyOn(driver, 'start');
+  jest.spyOn(driver, 'exec').mockImplementation(async (spec, handle, request) => {
+    if (start.mock.calls.length !== 1) return original(spec, handle, { ...request, command: ['true'] });
+    await done(slice.ask('PUT', '/1.0/instances/again/state', { action: 'restart', force: true }));
+    throw new Fault('unavailable', 'No agent');
+  });
+  await done(fork('restless', { names: ['again'], start: true }));
+  expect(start.mock.calls.map(([{ nics }]) => nics[0]?.isDisconnected)).toEqual([true, true, undefined]);
+  expect((await instance('again')).config['volatile.apply_template']).toBeUndefined();
+});
+
 test('a warning names the forks of a VM that keep its machine ID', async () => {
   await create('plain', { type: 'virtual-machine', start: true });
   const driver = slice.get(InstanceRuntime).driver('virtual-machine');

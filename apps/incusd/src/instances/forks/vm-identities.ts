@@ -72,10 +72,12 @@ export class VmIdentities {
     const setTrigger = (trigger: string): Promise<void> =>
       this.store.transaction(async (tx) => patchInstanceConfig(tx, fork.id, { 'volatile.apply_template': trigger }));
     await setTrigger(IDENTITY_BOOT);
+    this.runtime.awaitingIdentity.add(fork.id);
     const problem = await this.power
       .apply(caller, fork, PLAIN_START, signal)
       .then(() => this.runScript(fork, signal))
       .then(() => undefined, publicMessageOf);
+    this.runtime.awaitingIdentity.delete(fork.id);
     const record: StopRecord = { caller, event: 'instance-stopped', keepsEphemeral: true };
     await this.queue.run(fork, { activity: 'stop', graceMs: 0, record }, async () => {
       if (this.runtime.isRunning(fork.id)) await this.stops.stopWithin(this.current(fork), 0, record);

@@ -1,10 +1,12 @@
-import { Injectable } from '@nestjs/common';
+import { Inject, Injectable } from '@nestjs/common';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { applyTemplates, renderForAgent, type TemplateSubject, type TemplateTrigger } from '@incus/drivers/image/template/templates.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { isOutOfSpace } from '@incus/drivers/host/files/no-space.js';
 import { Log } from '../../core/log.js';
+import { IDENTITY_BOOT } from '../core/identity-boot.js';
+import { InstanceRuntime } from '../core/instance-runtime.js';
 import { isPrivileged } from '../core/security-keys.js';
 
 const TRIGGERS: readonly TemplateTrigger[] = ['create', 'copy', 'rename'];
@@ -12,7 +14,10 @@ const TRIGGERS: readonly TemplateTrigger[] = ['create', 'copy', 'rename'];
 /** Renders the templates of an image when its instance is created, copied, renamed or started. */
 @Injectable()
 export class InstanceTemplates {
-  constructor(@Log private readonly log: Log) {}
+  constructor(
+    @Log private readonly log: Log,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+  ) {}
 
   /**
    * Before a start: applies the trigger in `volatile.apply_template`, then the `start` trigger. A full container starts without them, so
@@ -33,7 +38,7 @@ export class InstanceTemplates {
     const { sharesKernel } = INSTANCE_TYPES[instance.type];
     try {
       await (sharesKernel ? applyTemplates : renderForAgent)(spec.volumePath, due, subject);
-      return '';
+      return this.runtime.awaitingIdentity.has(instance.id) ? IDENTITY_BOOT : '';
     } catch (error) {
       if (!sharesKernel || due.includes('create') || !isOutOfSpace(error)) throw error;
       this.log.warn(
