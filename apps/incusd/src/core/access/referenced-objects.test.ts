@@ -1,7 +1,9 @@
+import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
+import { forkMark } from '@incus/db/repositories/storage/fork-copies.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { archive, METADATA, sha256 } from '../../../../../test/fixtures/images-slice.js';
 import { RoleHolder } from '../../../../../test/fixtures/role-holder.js';
@@ -72,6 +74,22 @@ test('an attached volume stays usable, but neither becomes writable nor comes ba
   expect(await operator.errorOf('POST', `${path}/snapshots`, { name: 'attached' })).toBe('');
   await done('PUT', path, { ...(await slice.ok<Instance>('GET', path)), devices: {} });
   expect(await operator.errorOf('PUT', path, { restore: 'attached' })).toBe(takesVolume('private'));
+});
+
+test('an instance cannot claim the volume of a fork without the right to edit it', async () => {
+  const uuid = randomUUID();
+  await slice.ok('POST', VOLUMES, { name: 'forked', config: forkMark(uuid, { pool: 'pool', name: 'forked' }) });
+  const [path, devices, config] = ['/1.0/instances/claims', { data: disk('forked') }, { 'volatile.uuid': uuid }];
+  const operator = await operatorOf('claims', devices);
+  expect(await operator.errorOf('PATCH', path, { config: { 'user.a': '1' } })).toBe('');
+  expect(await operator.errorOf('PATCH', path, { config })).toBe(takesVolume('forked'));
+
+  await slice.ok('POST', '/1.0/profiles', { name: 'lends', devices });
+  await done('PUT', path, { ...(await slice.ok<Instance>('GET', path)), devices: {}, profiles: ['default', 'lends'] });
+  expect(await operator.errorOf('PATCH', path, { config })).toBe('');
+  expect(await operator.errorOf('PATCH', path, { devices })).toBe(takesVolume('forked'));
+  await done('DELETE', path);
+  expect((await slice.ask('GET', `${VOLUMES}/forked`)).status).toBe(200);
 });
 
 test('a dependent volume takes the right to edit it, and a new one the right to create volumes', async () => {

@@ -2,9 +2,12 @@ import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { networkOwnerOf } from '@incus/api/instances/oci-network.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
+import { namesVolume, volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { findNetwork } from '@incus/db/repositories/networks/networks.repository.js';
 import { getProfileDefinition, profileExists } from '@incus/db/repositories/projects/profiles.repository.js';
 import { effectiveProjectOf, findProject, type ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
+import { hasForkMark } from '@incus/db/repositories/storage/fork-copies.js';
+import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { demand, demandInProject, isUnlimited, may } from './authorizer.js';
 import type { Caller } from './caller.js';
@@ -55,11 +58,25 @@ export function demandReferences(view: View, caller: Caller, project: string, af
   const dependent = new Set(known.filter((disk) => isDependentDisk(disk)).map(accessOf));
   for (const disk of devices.filter((device) => isDependentDisk(device) && !dependent.has(accessOf(device))))
     demand(caller, 'can_edit', customVolume(view, project, disk['pool'] ?? '', disk['source'] ?? ''));
+  demandForkVolumes(view, caller, project, after, before);
   for (const { host } of addedRoutes(after.config, before?.config)) {
     const refusal = sharedHostRefusal(view, caller, project, host);
     if (refusal !== undefined) throw refusal;
   }
   demandScheduledWork(view, caller, project, after, before);
+}
+
+/** The volume of a fork is deleted with the instance that has it as a disk and the UUID in its mark. A caller can set both. */
+function demandForkVolumes(view: View, caller: Caller, project: string, after: DeviceOwner, before?: DeviceOwner): void {
+  const uuid = after.config['volatile.uuid'];
+  const keepsUuid = uuid === undefined || uuid === before?.config['volatile.uuid'];
+  const known = keepsUuid ? volumeDisks(before?.devices ?? {}) : [];
+  for (const [, disk] of volumeDisks(after.devices)) {
+    const named = { project: homeOf(view, project, 'storage.volumes'), pool: disk['pool'] ?? '', name: volumeNameOf(disk) };
+    if (known.some(([, former]) => namesVolume(former, named))) continue;
+    const volume = findStorageVolume(view, { ...named, type: 'custom', nodeId: undefined });
+    if (volume !== undefined && hasForkMark(volume)) demand(caller, 'can_edit', customVolume(view, project, named.pool, named.name));
+  }
 }
 
 /** Scheduled drills and backups have no caller, so whoever turns them on or widens them needs their rights. */

@@ -2,8 +2,8 @@ import { isDependentDisk } from '@incus/api/devices/devices.js';
 import { Undo } from '@incus/base/undo.js';
 import { namesVolume, volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { forkCopiesOf } from '@incus/db/repositories/storage/fork-copies.js';
 import { type Participant, effect } from '../../core/changes/participant.js';
-import { forkCopiesOf } from '../../storage/dependents/fork-copies.js';
 import type { InstanceDevices } from './instance-devices.js';
 
 /** DNS names, DHCP leases and OVN ports of NICs, and the disks that lead to custom volumes. */

@@ -3,11 +3,11 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { renewIdentity } from '@incus/drivers/image/template/guest-identity.js';
 import { invariant } from '@incus/base/invariant.js';
+import { forkMark } from '@incus/db/repositories/storage/fork-copies.js';
 import type { Caller } from '../../core/access/caller.js';
 import { HeldVolumes } from '../../storage/custom-volumes/held-volumes.js';
 import type { Arrivals } from '../../storage/dependents/dependent-arrivals.js';
 import { DependentCopies } from '../../storage/dependents/dependent-copies.js';
-import { forkMark } from '../../storage/dependents/fork-copies.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { NewInstanceWriter } from '../create/new-instance-writer.js';
 import { VolumeCopier } from '../migration/copy/volume-copier.js';

@@ -1,5 +1,5 @@
+import { forkCopiesOf } from '@incus/db/repositories/storage/fork-copies.js';
 import { effect, type Participant, shownVolume } from '../../core/changes/participant.js';
-import { forkCopiesOf } from './fork-copies.js';
 import type { ForkCopyRemoval } from './fork-copy-removal.js';
 
 export const forkCopies = (removal: ForkCopyRemoval): Participant => ({

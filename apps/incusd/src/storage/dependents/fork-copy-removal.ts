@@ -3,6 +3,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { conflict } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
+import { forkCopiesOf } from '@incus/db/repositories/storage/fork-copies.js';
 import type { Caller } from '../../core/access/caller.js';
 import { LOCK_TIMEOUT_MS } from '../../core/changes/lock-wait.js';
 import type { Step } from '../../core/changes/step.js';
@@ -10,7 +11,6 @@ import { StoreOf } from '../../core/store.port.js';
 import { HeldVolumes } from '../custom-volumes/held-volumes.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { DependentRemoval } from './dependent-removal.js';
-import { forkCopiesOf } from './fork-copies.js';
 
 /** Deletes the volumes of a fork in shared pools with it. */
 @Injectable()

@@ -87,11 +87,10 @@ export function questionsFor({ method = 'GET', url = '' }: Pick<IncomingMessage,
   // Below an instance, only a rebuild and a fork concern other objects.
   const isFork = collection === 'instances' && path[2] === 'x-forks';
   if (reads || method === 'DELETE' || (collection === 'instances' && path.length > 2 && path[2] !== 'rebuild' && !isFork)) return questions;
-  if (isFork) questions.push(...VOLUME_FILES);
   // Its run sends further requests with these answers.
   if (collection === 'x-protection') questions.push(...INSTANCE_FILES, 'can_view instance', 'can_view network', 'can_edit network');
   if (method === 'POST') questions.push(...listed(FOR_COPIES));
-  if (collection === 'instances' || collection === 'profiles') questions.push('can_access_files storage_volume');
+  if (collection === 'instances' || collection === 'profiles') questions.push(...VOLUME_FILES);
   const hasReferences = ['instances', 'profiles', 'networks'].includes(collection);
   if (hasReferences && !roles.hasRole('operator', projectObject(project))) questions.push(...REFERENCES);
   return questions;

@@ -3,8 +3,8 @@ import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { FORK_OWNER_KEY, forkCopiesOf } from '@incus/db/repositories/storage/fork-copies.js';
 import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
-import { FORK_OWNER_KEY, forkCopiesOf } from '../../../storage/dependents/fork-copies.js';
 
 /** A migration carries only the root volume, and a client that moves an instance deletes the source afterwards. @throws Fault `invalid` */
 export const refuseMigratedDependents = (devices: DevicesMap): void =>

@@ -1,11 +1,11 @@
 /** A shared pool has no dependent volumes. A fork gets ordinary ones there, with a mark that deletes them with it (decision 114). */
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { DiskVolumes, volumeDisks } from '@incus/db/repositories/admission/disk-volumes.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
-import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import { customVolumeUsers } from '@incus/db/repositories/storage/volume-users.js';
-import type { View } from '@incus/db/store/store.js';
+import { DiskVolumes, volumeDisks } from '../admission/disk-volumes.js';
+import type { InstanceRecord } from '../instances/instances.repository.js';
+import { ownerOfDependent } from './dependent-volumes.js';
+import type { StorageVolumeRecord } from './storage-volumes.repository.js';
+import { customVolumeUsers } from './volume-users.js';
+import type { View } from '../../store/store.js';
 
 export const FORK_OWNER_KEY = 'user.fork.owner';
 
@@ -13,6 +13,10 @@ export const FORK_OWNER_KEY = 'user.fork.owner';
 export const forkMark = (uuid: string, { pool, name }: Pick<StorageVolumeRecord, 'pool' | 'name'>): ConfigMap => ({
   [FORK_OWNER_KEY]: `${uuid}/${pool}/${name}`,
 });
+
+/** Whether some UUID would make an instance its owner. */
+export const hasForkMark = ({ config, pool, name }: StorageVolumeRecord): boolean =>
+  config[FORK_OWNER_KEY]?.endsWith(`/${pool}/${name}`) === true;
 
 /** The attached volumes that have the instance's mark, and no other user. */
 export function forkCopiesOf(view: View, instance: InstanceRecord): StorageVolumeRecord[] {
