@@ -1,0 +1,28 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { expect, test } from '@jest/globals';
+import { HEAP_FLAGS } from './heap-flags.js';
+
+/** Holds as many objects as a daemon, collects as an idle one does, and prints how many full collections 256 MiB of buffers cause. */
+const TRANSFER = `
+import { Session } from 'node:inspector/promises';
+import { setImmediate as turn } from 'node:timers/promises';
+import { GCProfiler, setFlagsFromString } from 'node:v8';
+
+for (const flag of process.argv.slice(1)) setFlagsFromString(flag);
+globalThis.live = Array.from({ length: 500_000 }, (_, id) => ({ id, name: 'c' + id, devices: [] }));
+const session = new Session();
+session.connect();
+await session.post('HeapProfiler.collectGarbage');
+await turn();
+session.disconnect();
+
+const profiler = new GCProfiler();
+profiler.start();
+for (let chunk = 0; chunk < 4096; chunk++) await turn(Buffer.allocUnsafeSlow(64 * 1024));
+console.log(profiler.stop().statistics.filter(({ gcType }) => gcType === 'MarkSweepCompact').length);`;
+
+test('a transfer after an idle time causes no full collection on this Node', async () => {
+  const options = ['--max-semi-space-size=4', '--input-type=module', '--eval', TRANSFER];
+  expect(await promisify(execFile)(process.execPath, [...options, '--', ...HEAP_FLAGS])).toEqual({ stdout: '0\n', stderr: '' });
+}, 60_000);
