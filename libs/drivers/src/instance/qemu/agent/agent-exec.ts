@@ -78,6 +78,8 @@ export async function execThrough(agent: AgentClient, request: ExecRequest): Pro
     return output === undefined ? session : recorded(session, output);
   } catch (error) {
     for (const socket of sockets) socket.terminate();
+    // The agent waits only seconds for these sockets. A starved guest needs longer for their handshakes, and would fail every attempt.
+    agent.prepareSpares();
     throw error;
   }
 }

@@ -34,13 +34,18 @@ export class FakeAgent {
   canWait = true;
   /** False: as agents before 7.0.2, which have no route to forward a port. */
   canForward = true;
+  /** True: as a starved guest, whose agent gives a command up before a further handshake has ended. */
+  isSlow = false;
   private readonly server: Server;
   private readonly upgrades = new WebSocketServer({ noServer: true });
   private readonly operations = new Map<string, Operation>();
 
   constructor({ agent, host }: AgentIdentity) {
     this.server = createServer({ cert: agent.certificate, key: agent.key, ca: host.certificate, requestCert: true });
-    this.server.on('secureConnection', () => this.handshakes++);
+    this.server.on('secureConnection', () => {
+      this.handshakes++;
+      if (this.isSlow) this.operations.clear();
+    });
     this.server.on('request', (request: IncomingMessage, response: ServerResponse) => void this.serve(request, response));
     this.server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => this.upgrade(request, socket, head));
   }
@@ -96,7 +101,7 @@ export class FakeAgent {
     if (request.url === '/1.0/port-forward') return this.forward(socket, head);
     const [, id = '', name = ''] = /^\/1\.0\/operations\/([^/]+)\/websocket\?secret=(.+)$/.exec(request.url ?? '') ?? [];
     const operation = this.operations.get(id);
-    if (operation === undefined) return void socket.destroy();
+    if (operation === undefined) return void socket.end('HTTP/1.1 500 Internal Server Error\r\n\r\n');
     this.upgrades.handleUpgrade(request, socket, head, (client) => {
       operation.sockets.set(name, client);
       if (operation.sockets.size === operation.names.length) this.run(operation);

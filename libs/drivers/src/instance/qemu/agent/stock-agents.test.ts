@@ -5,8 +5,10 @@ import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { makeRoom } from '../../recorded-output.js';
+import { messageOf } from '@incus/base/fault.js';
 import { selfSignedCertificate } from '@incus/client/self-signed.js';
 import { testIf } from '../../../../../../test/fixtures/skip.js';
+import { until } from '../../../../../../test/fixtures/until.js';
 import { ConfinedTree } from '../../../image/archive/confined-tree.js';
 import type { ExecRequest } from '../../sessions.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
@@ -84,6 +86,14 @@ test('a command runs to its end with an agent that cannot wait for it', async ()
   session.signal(15);
   expect(JSON.parse(await text(session.stdout))).toMatchObject({ signal: 15 });
   expect(await session.exited).toBe(0);
+});
+
+test('a guest that is too slow for the handshakes of one command runs a later one', async () => {
+  await start();
+  guest.isSlow = true;
+  const echo = async (): Promise<string> => text((await agents.exec(spec, { ...REQUEST, command: ['echo', 'hello'] })).stdout);
+  await expect(echo()).rejects.toThrow('does not answer');
+  await until(async () => (await echo().catch(messageOf)) === 'hello\n', 10_000, 'a command to run');
 });
 
 test('recorded output goes to files of the host', async () => {
