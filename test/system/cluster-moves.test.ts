@@ -148,3 +148,21 @@ test('a request for all instances reaches those of the other members', () => {
   ok('stop', '--all', '--force');
   expect(ok('list', '--format', 'csv', '--columns', 's')).toBe('STOPPED\n'.repeat(3));
 });
+
+test('an evacuated member passes a request for all instances on, and refuses only its own', () => {
+  member(2).ok(['project', 'create', 'rest', '-c', 'features.profiles=false']);
+  const ok = (...args: string[]): string => member(2).ok([...args, '--project', 'rest']);
+  const states = (): string => ok('list', '--format', 'csv', '--columns', 'ns');
+  ok('init', '--empty', 'away', '--target', 'm1');
+  ok('init', '--empty', 'stays', '--target', 'm3');
+  member(0).ok(['cluster', 'evacuate', 'm3', '--action', 'stop', '--force']);
+  for (const asked of [0, 2]) {
+    const { status, stderr } = member(asked).incus(['start', '--all', '--project', 'rest']);
+    expect({ status, stderr }).toEqual({ status: 1, stderr: expect.stringContaining('stays: Cluster member is evacuated') });
+    expect(states()).toBe('away,RUNNING\nstays,STOPPED\n');
+    ok('stop', '--all', '--force');
+  }
+  ok('delete', 'stays');
+  ok('start', '--all');
+  expect(states()).toBe('away,RUNNING\n');
+});

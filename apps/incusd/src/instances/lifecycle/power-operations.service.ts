@@ -26,6 +26,7 @@ export class PowerOperations {
 
   /** `PUT /1.0/instances/{name}/state` */
   changeOne(caller: Caller, instance: InstanceRecord, put: InstanceStatePut): Operation {
+    this.check(instance, put);
     return this.begin(caller, instance.project, [instance], put, (signal) => this.apply(caller, instance, put, signal));
   }
 
@@ -42,7 +43,6 @@ export class PowerOperations {
     put: InstanceStatePut,
     work: (signal: AbortSignal) => Promise<void>,
   ): Operation {
-    this.check(instances, put);
     return this.operations.begin(caller, {
       description: DESCRIPTIONS[actionOf(put)],
       project,
@@ -56,10 +56,20 @@ export class PowerOperations {
   }
 
   /** @throws Fault */
-  check(instances: readonly InstanceRecord[], put: InstanceStatePut): void {
+  check(instance: InstanceRecord, put: InstanceStatePut): void {
+    this.requireService(put);
+    this.requireMemory(instance, put);
+  }
+
+  /** An evacuated member only stops its instances. @throws Fault */
+  requireService(put: InstanceStatePut): void {
+    if (actionOf(put) !== 'stop' && this.thisMember.isEvacuated) throw new Fault('forbidden', 'Cluster member is evacuated');
+  }
+
+  /** @throws Fault if the instance cannot save or resume its memory as requested */
+  requireMemory(instance: InstanceRecord, put: InstanceStatePut): void {
     const action = actionOf(put);
-    if (action !== 'stop' && this.thisMember.isEvacuated) throw new Fault('forbidden', 'Cluster member is evacuated');
-    if (put.stateful && (action === 'start' || action === 'stop')) for (const instance of instances) this.memory.require(instance, action);
+    if (put.stateful && (action === 'start' || action === 'stop')) this.memory.require(instance, action);
   }
 
   private isCancellable(put: InstanceStatePut, instances: readonly InstanceRecord[]): boolean {

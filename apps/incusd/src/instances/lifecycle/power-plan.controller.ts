@@ -29,7 +29,7 @@ export class PowerPlanController {
     @Json(InstanceStatePutSchema) put: InstanceStatePut,
   ): Promise<Reply> {
     const instance = await this.instances.record(caller, name);
-    this.power.check([instance], put);
+    this.power.check(instance, put);
     const plan: ChangePlan = { effects: this.effects(caller, instance, put) };
     return sync(plan);
   }
