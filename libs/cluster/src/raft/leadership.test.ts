@@ -150,6 +150,19 @@ describe('flow control', () => {
     ).toEqual([5, 6]);
   });
 
+  test('late answers in any order do not make a leader send its pipeline again and again', () => {
+    const machine = leader({ voters: [1, 2], options: { messageBytesMax: 1 } }).hear(2, 1, { kind: 'append-accepted', match: 1, round: 0 });
+    for (let n = 0; n < 50; n++) machine.propose('web1');
+    machine.outbox.length = 0;
+    for (let rejected = 3; rejected < 50; rejected++) {
+      machine.hear(2, 1, { kind: 'append-rejected', rejected, hint: ended(1, 1), round: 0 });
+      machine.hear(2, 1, { kind: 'append-accepted', match: 1, round: 0 });
+    }
+    expect(machine.sent('append')).toHaveLength(1);
+    machine.outbox.length = 0;
+    expect(machine.hear(2, 1, { kind: 'append-accepted', match: 2, round: 0 }).sent('append')).toHaveLength(49);
+  });
+
   test('proposals are refused when too much is uncommitted, and when they are too large', () => {
     const machine = leader({ voters: [1, 2], options: { ...options, uncommittedBytesMax: 300 } });
     for (let n = 0; n < 10; n++) machine.propose('x'.repeat(100));

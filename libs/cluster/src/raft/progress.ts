@@ -30,6 +30,8 @@ export class Progress {
   isNew = false;
   private inflight: { readonly last: LogIndex; readonly bytes: number }[] = [];
   private inflightBytes = 0;
+  /** Where the latest probe ends. */
+  private probed: LogIndex | undefined;
 
   constructor(next: LogIndex, active: boolean) {
     this.next = next;
@@ -46,6 +48,7 @@ export class Progress {
   sent(last: LogIndex, bytes: number): void {
     if (this.mode === 'probe') {
       this.paused = true;
+      this.probed = last;
       return;
     }
     this.next = last + 1;
@@ -60,7 +63,8 @@ export class Progress {
     this.match = Math.max(this.match, match);
     this.next = Math.max(this.next, this.match + 1);
     while ((this.inflight[0]?.last ?? Number.POSITIVE_INFINITY) <= match) this.inflightBytes -= this.inflight.shift()?.bytes ?? 0;
-    if (this.mode === 'probe') {
+    // Late answers must not open and close the pipeline in turn: each opening sends all of it, which leads to more late answers.
+    if (this.mode === 'probe' && (isNew || match === this.probed)) {
       this.become('replicate');
       return true;
     }
@@ -84,6 +88,7 @@ export class Progress {
     this.inflight = [];
     this.inflightBytes = 0;
     this.paused = false;
+    this.probed = undefined;
     this.transfer = undefined;
   }
 
