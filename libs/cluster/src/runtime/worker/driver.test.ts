@@ -225,6 +225,18 @@ describe('snapshots', () => {
     expect(bench.driver.status).toMatchObject({ applied: 9, commit: 9, base: { index: 9, term: 1 } });
   });
 
+  test('a message that comes during the replacement starts no write either', async () => {
+    const bench = new Bench();
+    bench.hear(B, 1, part(0));
+    bench.hear(B, 1, part(2));
+    for (const write of ['persist', 'stage 0', 'stage 2']) await bench.finish(write);
+    bench.hear(C, 5, { kind: 'heartbeat', match: 0, commit: 0, round: 0 });
+    expect(bench.open).toEqual(['install 9']);
+    await bench.finish('install 9', 'file');
+    await bench.finish('store-install 9');
+    expect(bench.open).toEqual(['persist  term 5']);
+  });
+
   test('one that is not what it should be is asked for again', async () => {
     const bench = new Bench();
     bench.hear(B, 1, part(0));

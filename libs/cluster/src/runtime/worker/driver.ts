@@ -1,5 +1,4 @@
 import type { Fault } from '@incus/base/fault.js';
-import { invariant } from '@incus/base/invariant.js';
 import { finalFault } from '../final-fault.js';
 import type { RaftCore } from '../../raft/core.js';
 import type { RaftMessage } from '../../raft/messages.js';
@@ -53,8 +52,8 @@ export interface DriverEvents {
 
 interface Debt {
   readonly ready: Ready;
-  /** Resolves when `persist` and `stage` are on disk. Undefined: not begun, because a replacement of the log comes first. */
-  synced: Promise<void> | undefined;
+  /** Resolves when `persist` and `stage` are on disk. */
+  readonly synced: Promise<void>;
 }
 
 /** A snapshot that could not be taken (a full disk, for one) is tried again after so many ticks. */
@@ -71,6 +70,8 @@ const SNAPSHOT_RETRY_TICKS = 200;
  */
 export class Driver {
   private readonly queue: Debt[] = [];
+  /** Readys whose writes wait until a snapshot has replaced the log. Undefined: no replacement is due. */
+  private held: Ready[] | undefined;
   private isPaying = false;
   private idle: (() => void)[] = [];
   private failure: Fault | undefined;
@@ -149,15 +150,22 @@ export class Driver {
     for (const accepted of ready.accepted) events.accepted(accepted);
     for (const refusal of ready.refused) events.refused(refusal);
     for (const { readId, index } of ready.reads) events.read(readId, index);
-    this.queue.push({ ready, synced: undefined });
-    this.beginWrites();
+    this.enqueue(ready);
   }
 
-  private beginWrites(): void {
-    for (const debt of this.queue) {
-      debt.synced ??= this.write(debt.ready);
-      if (debt.ready.install !== undefined) return;
+  private enqueue(ready: Ready): void {
+    if (this.held !== undefined) {
+      this.held.push(ready);
+      return;
     }
+    this.queue.push({ ready, synced: this.write(ready) });
+    if (ready.install !== undefined) this.held = [];
+  }
+
+  private releaseHeld(): void {
+    const held = this.held ?? [];
+    this.held = undefined;
+    for (const ready of held) this.enqueue(ready);
   }
 
   private write({ persist, stage }: Ready): Promise<void> {
@@ -181,11 +189,12 @@ export class Driver {
   private async payAll(): Promise<void> {
     this.isPaying = true;
     try {
-      for (let debt = this.queue[0]; debt !== undefined && this.failure === undefined; debt = this.queue[0]) {
-        await debt.synced;
-        this.queue.shift();
-        await this.pay(debt.ready);
-        this.beginWrites();
+      while (this.queue.length > 0) {
+        for (const { ready, synced } of this.queue.splice(0)) {
+          if (this.failure !== undefined) break;
+          await synced;
+          await this.pay(ready);
+        }
       }
     } catch (error) {
       this.fail(finalFault('The cluster log failed', error));
@@ -251,10 +260,6 @@ export class Driver {
 
   /** First the disk, in one step, then the store, which a start brings up to the log's beginning again. */
   private async install(snapshot: SnapshotMeta): Promise<void> {
-    invariant(
-      this.queue.every((debt) => debt.synced === undefined),
-      'nothing is written while the log is replaced',
-    );
     const begun = performance.now();
     // What is being applied or written down belongs to the log that is about to go.
     await Promise.all([this.applying, this.snapshotting, this.compacting]);
@@ -265,6 +270,7 @@ export class Driver {
       this.events.snapshotInstalled(snapshot, (performance.now() - begun) / 1000);
     }
     this.input({ kind: 'installed', snapshot, ok: path !== undefined });
+    if (this.failure === undefined) this.releaseHeld();
   }
 
   private background(work: () => Promise<void>): void {
