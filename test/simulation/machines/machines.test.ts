@@ -25,6 +25,10 @@ test('a server whose disk was full until the last moment writes again after its 
   expect(await simulateApart('machines', 637_621_387, 1)).toContain(': 0 failed;');
 });
 
+test('a member that catches up over a network that reorders causes no storm of messages', async () => {
+  expect(await simulateApart('machines', 1_668_424_309, 1)).toContain(': 0 failed;');
+});
+
 test('the same seed is the same run', async () => {
   const report = async (): Promise<MachinesReport> => {
     const said = await simulateApart('machines', 8, 1);

@@ -6,6 +6,8 @@ import type { Process } from './process.js';
 const afterThisTurn = globalThis.setImmediate;
 /** One for all runs: before Node 24, each storage that was ever used slows down every later promise. */
 const running = new AsyncLocalStorage<Process>();
+/** A storm of messages takes hardly any simulated time, so the limit of time does not end it. Busy runs have a tenth of this. */
+const EVENTS_MAX = 500_000;
 
 /** What `setTimeout` and its like return. */
 export class Timer {
@@ -55,16 +57,17 @@ export class SimulatedTime {
     return new Promise((resolve) => void this.after(ms, resolve));
   }
 
-  /** @throws Error when `goal` is not reached and nothing is left that could lead there, or after `limitMs`. */
+  /** @throws Error when `goal` is not reached and nothing is left that could lead there, after `limitMs`, or in a storm. */
   async runUntil(goal: Promise<unknown>, limitMs: number): Promise<void> {
     const end = { isReached: false };
     const reached = goal.finally(() => void (end.isReached = true));
     // Awaited below, which is too late for Node.
     reached.catch(() => undefined);
-    for (;;) {
+    for (let events = 0; ; events++) {
       await new Promise<void>((resolve) => void afterThisTurn(resolve));
       if (end.isReached) break;
       if (this.nowMs > limitMs) throw new Error(`the run is not over after ${limitMs} ms`);
+      if (events > EVENTS_MAX) throw new Error(`the run is not over after ${EVENTS_MAX} events in ${Math.round(this.nowMs)} ms`);
       if (!this.schedule.step()) throw new Error('nothing is left to happen, and the run is not over');
     }
     await reached;
