@@ -175,3 +175,12 @@ test('a refresh discards the saved state with the disk', async () => {
   expect(await copy('v1', 'v2', true)).toBe('');
   expect(await v1()).toMatchObject({ stateful: false });
 });
+
+test('a stateful stop of all instances fails only for those that cannot save their state', async () => {
+  await slice.ok('PATCH', '/1.0/instances/v1', { config: { 'migration.stateful': 'true' } });
+  for (const name of ['c1', 'v1']) expect(await setState(name, 'start', false)).toBe('');
+  const all = slice.ask('PUT', '/1.0/instances', { state: { action: 'stop', stateful: true } });
+  expect(await result(all)).toBe('c1: Not implemented: stateful stop and start of containers');
+  expect(await v1()).toMatchObject({ status: 'Stopped', stateful: true });
+  expect(await slice.ok('GET', '/1.0/instances/c1')).toMatchObject({ status: 'Running' });
+});

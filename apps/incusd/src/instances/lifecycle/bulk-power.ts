@@ -27,10 +27,9 @@ export class BulkPower {
   changeAll(caller: Caller, all: readonly InstanceRecord[], put: InstanceStatePut): Operation {
     const instances = all.filter((one) => !this.remote.isRemote(one) && this.needs(one.id, actionOf(put)));
     const others = all.filter((one) => this.remote.isRemote(one));
-    for (const instance of instances) this.operations.requireMemory(instance, put);
     return this.operations.begin(caller, caller.project, instances, put, async (signal) => {
       const [results, elsewhere] = await Promise.all([
-        Promise.allSettled(instances.map((instance) => this.changeOwn(caller, instance, put, signal))),
+        Promise.allSettled(instances.map((instance) => this.operations.apply(caller, instance, put, signal))),
         this.remote.change(caller, others, put, signal).catch((error: unknown) => [messageOf(error)]),
       ]);
       const failures = results.flatMap((result, index) =>
@@ -39,12 +38,6 @@ export class BulkPower {
       failures.push(...elsewhere);
       if (failures.length > 0) throw new Fault('internal', failures.join('\n'));
     });
-  }
-
-  /** An evacuation fails only this member's instances, as it does when a different member gets the request. */
-  private async changeOwn(caller: Caller, instance: InstanceRecord, put: InstanceStatePut, signal: AbortSignal): Promise<void> {
-    this.operations.requireService(put);
-    await this.operations.apply(caller, instance, put, signal);
   }
 
   private needs(id: number, action: InstanceAction): boolean {

@@ -12,7 +12,7 @@ import { NetworkOutlook } from '../ports/network-outlook.js';
 import { InstancePowerService } from './instance-power.service.js';
 import { actionOf, DESCRIPTIONS, waitsForGuest } from './power-actions.js';
 
-/** Validates the power requests of the API and runs them as operations. A refused request creates no operation. */
+/** Validates the power requests of the API and runs them as operations. A refused request for one instance creates no operation. */
 @Injectable()
 export class PowerOperations {
   constructor(
@@ -30,8 +30,9 @@ export class PowerOperations {
     return this.begin(caller, instance.project, [instance], put, (signal) => this.apply(caller, instance, put, signal));
   }
 
-  /** The work for one instance, within an operation of the caller. */
+  /** The work for one instance, within an operation of the caller. A refusal fails only this instance. */
   async apply(caller: Caller, instance: InstanceRecord, put: InstanceStatePut, signal: AbortSignal): Promise<void> {
+    this.check(instance, put);
     await this.power.apply(caller, instance, put, signal);
     if (put.action === 'start' || put.action === 'restart') await this.outlook.warn(caller, instance);
   }
@@ -55,20 +56,10 @@ export class PowerOperations {
     });
   }
 
-  /** @throws Fault */
+  /** @throws Fault on an evacuated member, except for a stop, and if the instance cannot save or resume its memory as requested */
   check(instance: InstanceRecord, put: InstanceStatePut): void {
-    this.requireService(put);
-    this.requireMemory(instance, put);
-  }
-
-  /** An evacuated member only stops its instances. @throws Fault */
-  requireService(put: InstanceStatePut): void {
-    if (actionOf(put) !== 'stop' && this.thisMember.isEvacuated) throw new Fault('forbidden', 'Cluster member is evacuated');
-  }
-
-  /** @throws Fault if the instance cannot save or resume its memory as requested */
-  requireMemory(instance: InstanceRecord, put: InstanceStatePut): void {
     const action = actionOf(put);
+    if (action !== 'stop' && this.thisMember.isEvacuated) throw new Fault('forbidden', 'Cluster member is evacuated');
     if (put.stateful && (action === 'start' || action === 'stop')) this.memory.require(instance, action);
   }
 
