@@ -6,8 +6,8 @@ import type { Process } from './process.js';
 const afterThisTurn = globalThis.setImmediate;
 /** One for all runs: before Node 24, each storage that was ever used slows down every later promise. */
 const running = new AsyncLocalStorage<Process>();
-/** A storm of messages takes hardly any simulated time, so the limit of time does not end it. Busy runs have a tenth of this. */
-const EVENTS_MAX = 500_000;
+/** A storm of messages takes hardly any simulated time, so the limit of time does not end it. A busy run has a tenth of this in all. */
+const EVENTS_PER_SECOND_MAX = 500_000;
 
 /** What `setTimeout` and its like return. */
 export class Timer {
@@ -26,6 +26,7 @@ export class SimulatedTime {
   /** Tells what happens, for whoever wants to know why. */
   trace: ((line: string) => void) | undefined;
   private readonly schedule = new Schedule();
+  private counted = { second: 0, events: 0 };
 
   get nowMs(): number {
     return this.schedule.now;
@@ -63,14 +64,20 @@ export class SimulatedTime {
     const reached = goal.finally(() => void (end.isReached = true));
     // Awaited below, which is too late for Node.
     reached.catch(() => undefined);
-    for (let events = 0; ; events++) {
+    for (;;) {
       await new Promise<void>((resolve) => void afterThisTurn(resolve));
       if (end.isReached) break;
       if (this.nowMs > limitMs) throw new Error(`the run is not over after ${limitMs} ms`);
-      if (events > EVENTS_MAX) throw new Error(`the run is not over after ${EVENTS_MAX} events in ${Math.round(this.nowMs)} ms`);
+      this.countEvent();
       if (!this.schedule.step()) throw new Error('nothing is left to happen, and the run is not over');
     }
     await reached;
+  }
+
+  private countEvent(): void {
+    const second = Math.floor(this.nowMs / 1000);
+    if (second !== this.counted.second) this.counted = { second, events: 0 };
+    if (++this.counted.events > EVENTS_PER_SECOND_MAX) throw new Error(`a storm: over ${EVENTS_PER_SECOND_MAX} events in second ${second}`);
   }
 
   private happen(timer: Timer, work: () => void, process: Process | undefined): void {
