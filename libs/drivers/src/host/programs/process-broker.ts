@@ -1,9 +1,10 @@
 import { spawn } from 'node:child_process';
-import { connect, Socket } from 'node:net';
+import { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { getSystemErrorName } from 'node:util';
 import { Fault } from '@incus/base/fault.js';
 import { rmSync } from '../lanes/blocking.js';
+import { HeldSocket } from './held-socket.js';
 import { notStartedWith } from './missing-program.js';
 import { killGroup } from './process-group.js';
 
@@ -63,6 +64,7 @@ function numbers(...values: readonly number[]): Buffer {
  *
  * 1. The broker ends with this process, and first ends the programs that it started.
  * 2. When it is lost, its programs are killed, and `exited` rejects. The caller falls back to forking.
+ * 3. No stream ends before the caller has it, also if the program ends before the broker has reported its start.
  */
 export class ProcessBroker {
   private readonly jobs = new Map<number, Job>();
@@ -137,7 +139,7 @@ export class ProcessBroker {
       const head = numbers(token, ORDER_START, mask, argv.length, variables.length);
       const order = Buffer.concat([head, Buffer.from(`${texts.join('\0')}\0`, 'utf8')]);
       if (order.length > ORDER_BYTES_MAX) return refuse('argument list too long');
-      const sockets = new Map<StreamNumber, Socket>();
+      const sockets = new Map<StreamNumber, HeldSocket>();
       for (const stream of streams) sockets.set(stream, this.connect(token, stream));
       const exited = new Promise<number>((settle, fail) => {
         let leader: number | undefined;
@@ -145,6 +147,7 @@ export class ProcessBroker {
         this.jobs.set(token, {
           started: (pid) => {
             leader = pid;
+            for (const socket of sockets.values()) socket.release();
             resolve({ pid, streams: sockets, exited, kill: (signal) => this.send(numbers(token, ORDER_SIGNAL, signal)) });
           },
           failed: (error) => {
@@ -164,8 +167,8 @@ export class ProcessBroker {
     });
   }
 
-  private connect(token: number, stream: StreamNumber): Socket {
-    const socket = connect({ path: this.socketPath });
+  private connect(token: number, stream: StreamNumber): HeldSocket {
+    const socket = new HeldSocket().connect({ path: this.socketPath });
     // The broker would wait for this stream for ever. Later errors concern whoever uses the stream.
     socket.on('error', ({ syscall, code }: NodeJS.ErrnoException) => {
       if (syscall === 'connect') this.take(token)?.failed(new Error(`cannot reach the process broker (${code})`));

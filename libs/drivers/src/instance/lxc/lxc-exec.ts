@@ -102,7 +102,7 @@ async function awaitRunning(child: ControlledProcess, terminal: boolean): Promis
   throw new Fault('internal', `Failed to run command in the instance: ${reason}`);
 }
 
-function firstLine({ control, exited }: ControlledProcess): Promise<string> {
+function firstLine({ control }: ControlledProcess): Promise<string> {
   return new Promise((resolve) => {
     let text = '';
     const finish = (line: string): void => {
@@ -118,8 +118,7 @@ function firstLine({ control, exited }: ControlledProcess): Promise<string> {
       control.pause().unshift(text.slice(end + 1));
     });
     control.once('end', () => finish(text));
-    const ended = (): void => void control.once('close', () => finish(text));
-    exited.then(ended, ended);
+    control.once('close', () => finish(text));
   });
 }
 
