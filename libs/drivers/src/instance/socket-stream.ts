@@ -5,6 +5,12 @@ import type { WebSocket } from 'ws';
 const BACKLOG_BYTES_MAX = 1024 * 1024;
 const RESUME_BYTES = 256 * 1024;
 
+/** Also calls back for a socket that has closed already, as one can while its session is prepared. */
+export function whenClosed(socket: WebSocket, listener: () => void): void {
+  if (socket.readyState === socket.CLOSED) listener();
+  else socket.once('close', () => listener());
+}
+
 /**
  * Sends a stream as binary frames with back-pressure. Resolves when all is sent.
  * @param marksEnd An empty text frame follows the data.
@@ -53,5 +59,5 @@ export function receiveStream(socket: WebSocket, target: Writable): void {
       target.once('drain', () => socket.resume());
     }
   });
-  socket.once('close', end);
+  whenClosed(socket, end);
 }

@@ -8,7 +8,7 @@ import type { WebSocket } from 'ws';
 import type { Caller } from '../../core/access/caller.js';
 import { type EventHub, EventHubOf } from '../../core/events/event-hub.js';
 import { keepAlive } from '../../core/events/events.upgrade.js';
-import { receiveStream, sendStream } from '@incus/drivers/instance/socket-stream.js';
+import { receiveStream, sendStream, whenClosed } from '@incus/drivers/instance/socket-stream.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { OperationsService } from '../../core/operations/operations.service.js';
 import { SecretSockets } from '../../core/operations/secret-sockets.js';
@@ -79,9 +79,10 @@ export class ConsoleService {
     if (data === undefined || control === undefined) return session.close();
     const pings = [keepAlive(data), keepAlive(control)];
     const end = (): void => session.close();
+    if (signal.aborted) end();
     signal.addEventListener('abort', end, { once: true });
-    data.once('close', end);
-    control.once('close', end);
+    whenClosed(data, end);
+    whenClosed(control, end);
     control.on('message', (message: Buffer) => resize(session, message));
     const sent = sendStream(session.stream, data);
     receiveStream(data, session.stream);
@@ -109,11 +110,7 @@ export class ConsoleService {
   }
 }
 
-const closed = (socket: WebSocket): Promise<void> =>
-  new Promise((resolve) => {
-    if (socket.readyState === socket.CLOSED) resolve();
-    else socket.once('close', () => resolve());
-  });
+const closed = (socket: WebSocket): Promise<void> => new Promise((resolve) => whenClosed(socket, resolve));
 
 function resize(session: ConsoleSession, message: Buffer): void {
   try {

@@ -10,7 +10,7 @@ import type { WebSocket } from 'ws';
 import { type Caller, link } from '../../core/access/caller.js';
 import { keepAlive } from '../../core/events/events.upgrade.js';
 import { type EventHub, EventHubOf } from '../../core/events/event-hub.js';
-import { receiveStream, sendStream } from '@incus/drivers/instance/socket-stream.js';
+import { receiveStream, sendStream, whenClosed } from '@incus/drivers/instance/socket-stream.js';
 import { type Operation, RefusedWork } from '../../core/operations/operation.js';
 import { OperationsService } from '../../core/operations/operations.service.js';
 import { SecretSockets } from '../../core/operations/secret-sockets.js';
@@ -218,9 +218,10 @@ async function runStreams(session: ExecSession, sockets: SecretSockets<SocketNam
   // A closed output socket means that the client is gone, unless the control socket is still open.
   stdout?.resume();
   stderr?.resume();
-  stdout?.once('close', () => {
-    if (sockets.get('control') === undefined) session.signal(SIGKILL);
-  });
+  if (stdout !== undefined)
+    whenClosed(stdout, () => {
+      if (sockets.get('control') === undefined) session.signal(SIGKILL);
+    });
   const status = await session.exited;
   await Promise.all(sent);
   return status;
@@ -239,7 +240,7 @@ function control(socket: WebSocket, session: ExecSession): void {
   const end = (): void => void (over = true);
   // The command may also end because its VM stops.
   session.exited.then(end, end);
-  socket.once('close', () => {
+  whenClosed(socket, () => {
     if (!over) session.signal(SIGKILL);
   });
   socket.resume();

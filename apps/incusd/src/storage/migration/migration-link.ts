@@ -2,6 +2,7 @@ import { createHash, X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import { type RawData, WebSocket } from 'ws';
 import { Fault, invalid, publicMessageOf } from '@incus/base/fault.js';
+import { whenClosed } from '@incus/drivers/instance/socket-stream.js';
 import {
   decodeControl,
   decodeHeader,
@@ -49,7 +50,7 @@ export class MigrationLink {
   ) {
     this.fs = new WebSocketChannel(fs);
     control.on('message', (data: RawData, isBinary: boolean) => this.arrived(data as Buffer, isBinary));
-    control.on('close', () => this.end(new Fault('internal', 'The control connection was closed')));
+    whenClosed(control, () => this.end(new Fault('internal', 'The control connection was closed')));
     control.resume();
   }
 
@@ -156,8 +157,7 @@ export class MigrationLink {
 
   /** Resolves when the other side has closed the control connection, or after a while. */
   async closed(timeoutMs: number): Promise<void> {
-    if (this.control.readyState === this.control.CLOSED) return;
-    await within(timeoutMs, new Promise((resolve) => this.control.once('close', resolve)));
+    await within(timeoutMs, new Promise<void>((resolve) => whenClosed(this.control, resolve)));
   }
 
   private next(): Promise<Buffer> {
