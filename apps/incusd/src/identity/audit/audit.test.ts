@@ -118,8 +118,9 @@ test('a daemon removes what is older than the retention, and records that', asyn
   slice = await DaemonSlice.start(slice.dir);
   await until(() => Date.now() - Date.parse(kept.entry.at) > 1000, 5000, 'the record to be old');
   await slice.ok('POST', '/1.0/projects', { name: 'newest' });
-  const pruned = await find({ method: 'PRUNE' });
-  const [first] = await records();
-  expect(pruned.objects).toEqual([expect.stringMatching(new RegExp(`^${first!.id - 1}:[0-9a-f]{64}$`))]);
-  expect(first!.id).toBeGreaterThan(kept.id);
+  // The daemon may prune again at any time, so everything is read from one answer.
+  let left: AuditRecord[] = [];
+  await until(async () => (left = await records())[0]!.id > kept.id, 5000, 'the old record to be removed');
+  const pruned = left.findLast(({ entry }) => entry.method === 'PRUNE');
+  expect(pruned?.entry.objects).toEqual([expect.stringMatching(new RegExp(`^${left[0]!.id - 1}:[0-9a-f]{64}$`))]);
 });
