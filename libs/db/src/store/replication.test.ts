@@ -4,6 +4,7 @@ import { MemoryGroup } from '@incus/cluster/memory/memory-group.js';
 import type { ReplicatedLog } from '@incus/cluster/ports/replicated-log.js';
 import { Replicas } from '../../../../test/fixtures/replicas.js';
 import { until } from '../../../../test/fixtures/until.js';
+import { inVirtualTime } from '../../../../test/fixtures/virtual-time.js';
 import { profiles } from '../entities/all.js';
 import type { Connection } from '../sqlite/connection.js';
 import { type Commit, Store, type Tx } from './store.js';
@@ -157,7 +158,7 @@ test('without a majority changes and reads fail and say who is missing, local re
   await two.read(() => undefined);
   replicas.group.cutOff('two');
   replicas.group.cutOff('three');
-  const change = one.transaction(async (tx) => setKey(tx, 'user.a', '2'));
+  const change = inVirtualTime(() => one.transaction(async (tx) => setKey(tx, 'user.a', '2')));
   await expect(change).rejects.toMatchObject({ kind: 'unavailable', message: expect.stringContaining('missing: two, three') });
   await expect(one.read(() => undefined)).rejects.toMatchObject({ kind: 'unavailable' });
   const local = one.readLocal((view) => getKey(view, 'user.a'));
@@ -167,7 +168,8 @@ test('without a majority changes and reads fail and say who is missing, local re
 
 test('a change whose fate nobody knows is not reported as a failure', async () => {
   replicas.group.planProposals(() => ({ fate: 'unknown', times: 0 }));
-  await expect(one.transaction(async (tx) => setKey(tx, 'user.a', '1'))).rejects.toMatchObject({ kind: 'unknown-outcome' });
+  const change = inVirtualTime(() => one.transaction(async (tx) => setKey(tx, 'user.a', '1')));
+  await expect(change).rejects.toMatchObject({ kind: 'unknown-outcome' });
 });
 
 test('a refusal never rests on what this member does not have yet', async () => {
