@@ -12,6 +12,7 @@ import { TcpRelay } from '../fixtures/tcp-relay.js';
 import { until } from '../fixtures/until.js';
 import type { EngineGroup } from './engine-group.js';
 import { RecordingSink } from './recording-sink.js';
+import { change, passing } from './replicated-log.suite.js';
 
 const KiB = 1024;
 
@@ -54,13 +55,14 @@ export class EtcdGroup implements EngineGroup {
 
   static async open(etcd: TestEtcd, options: EtcdGroupOptions = {}): Promise<EtcdGroup> {
     const group = new EtcdGroup(etcd, await mkdtemp(join(tmpdir(), 'incus-ts-etcd-engine-')), options);
-    const { log } = await group.join();
+    const first = await group.join();
+    const { log } = first;
     for (let more = 1; more < (options.voters ?? 3); more++) {
       const { id } = await group.join();
       const isReady = (): boolean => log.status().leader !== undefined && log.status().members.every(({ reachable }) => reachable);
       for (const kind of ['add-learner', 'promote'] as const) {
         await until(isReady, 20_000, 'all members to be present');
-        await log.change({ kind, member: id });
+        await change(first, kind, id);
       }
     }
     return group;
@@ -79,7 +81,7 @@ export class EtcdGroup implements EngineGroup {
     if (this.members.length === 0) folder.set('seed');
     const member = { id, folder, cables, sink: new RecordingSink(), log: this.logIn(folder, true) };
     this.members.push(member);
-    await member.log.start(member.sink);
+    await until(() => this.tryToStart(member), 20_000, 'a first session with etcd');
     return member;
   }
 
@@ -124,6 +126,18 @@ export class EtcdGroup implements EngineGroup {
       onFatal: (fault) => this.faults.push(fault.message),
       onWarning: () => undefined,
     });
+  }
+
+  /** On a busy host the first call can time out, which closes the log. */
+  private async tryToStart(member: EtcdMember): Promise<boolean> {
+    try {
+      await member.log.start(member.sink);
+      return true;
+    } catch (error) {
+      passing(error);
+      member.log = this.logIn(member.folder, true);
+      return false;
+    }
   }
 
   private member(id: LogMemberId): EtcdMember {

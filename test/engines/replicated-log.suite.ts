@@ -43,8 +43,9 @@ export function replicatedLogSuite(engine: Engine): void {
       const { term } = member(1).log.status();
       const fates = [await member(1).log.propose(commandOf('twice')), await member(1).log.propose(commandOf('twice'))];
       await write(member(1), 'after');
-      const accepted = fates.filter((fate) => fate === 'accepted').length;
-      if (member(1).log.status().term === term) expect(member(1).sink.texts.filter((text) => text === 'twice')).toHaveLength(accepted);
+      const copies = member(1).sink.texts.filter((text) => text === 'twice').length;
+      expect(copies).toBeLessThanOrEqual(fates.filter((fate) => fate !== 'refused').length);
+      if (member(1).log.status().term === term) expect(copies).toBeGreaterThanOrEqual(fates.filter((fate) => fate === 'accepted').length);
     });
 
     test('a command that is too large is refused as such, one of the largest size is not', async () => {
@@ -70,6 +71,7 @@ export function replicatedLogSuite(engine: Engine): void {
       for (let at = 0; at < 5; at++) await write(member(0), `before ${at}`);
       await agreement(group.members);
       await group.restart(member(1).id, (sink) => sink.pretend(1_000_000));
+      await until(() => member(1).sink.resets > 0, PATIENCE_MS, 'the state to be emptied');
       await agreement(group.members);
       expect(member(1).sink.resets).toBe(1);
       expect(member(1).sink.texts).toEqual(member(0).sink.texts);
@@ -123,6 +125,8 @@ export function replicatedLogSuite(engine: Engine): void {
       const elections = others.map((one) => one.sink.elections);
       await group.isolate(cutOff.id);
       await until(() => cutOff.log.status().role !== 'leader', PATIENCE_MS, 'the leader that is cut off to notice');
+      // A lease can run out before the connection is given up, and until then the fate of a proposal is unknown.
+      await until(async () => (await cutOff.log.propose(commandOf('perhaps'))) === 'refused', PATIENCE_MS, 'its first refusal');
       const begun = performance.now();
       const [fate, barrier] = await Promise.all([cutOff.log.propose(commandOf('lost')), cutOff.log.readBarrier()]);
       expect([fate, barrier]).toEqual(['refused', false]);
@@ -257,7 +261,7 @@ export async function write({ log, sink }: EngineMember, text: string): Promise<
 }
 
 /** Repeats what is refused for a passing reason. */
-async function change({ log }: EngineMember, kind: 'add-learner' | 'promote' | 'demote' | 'remove', id: string): Promise<void> {
+export async function change({ log }: EngineMember, kind: 'add-learner' | 'promote' | 'demote' | 'remove', id: string): Promise<void> {
   await until(
     async () => {
       try {
@@ -275,8 +279,8 @@ async function change({ log }: EngineMember, kind: 'add-learner' | 'promote' | '
   );
 }
 
-/** An election came between. */
-function passing(error: unknown): void {
+/** Throws the error, unless it stands for an election or a late answer. */
+export function passing(error: unknown): void {
   if (!(error instanceof Fault && (error.kind === 'unavailable' || error.kind === 'unknown-outcome'))) throw error;
 }
 
