@@ -286,7 +286,8 @@ describeIf(isBuilt, 'needs a build with QuickJS')('commands without Node', () =>
       const passed = request({ socketPath: join(daemon.dir, 'unix.socket'), method, path, headers, agent: false }, (answer) =>
         answer.pipe(outgoing.writeHead(answer.statusCode ?? 500, { ...answer.headers, connection: 'close' })),
       );
-      incoming.pipe(passed);
+      // A pipe would end with an empty write, which fails if the daemon has answered and closed by then.
+      void allText(incoming).then((body) => passed.end(body));
     });
     try {
       await once(relay.listen(socketPath), 'listening');
