@@ -1,7 +1,7 @@
 /** Starts the processes of a test run. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -10,7 +10,7 @@ import { isAmong } from './files.mjs';
 import { isOverdue, waitingProcesses } from './hangs.mjs';
 import { lastProgressMs, readProgress } from './jest/progress.mjs';
 import { Leftovers } from './leftovers.mjs';
-import { OWN_NETWORK, root } from './place.mjs';
+import { cache, OWN_NETWORK, root } from './place.mjs';
 import { failure } from './results.mjs';
 
 /** @import { Result } from './results.mjs' */
@@ -90,12 +90,16 @@ export async function runCommand(command, env, limitMs) {
 }
 
 /**
+ * Waits for the same step of any other run, also of an interrupted one: two at once would damage their result in the cache.
  * @param {string} step
  * @param {NodeJS.ProcessEnv} env
  * @returns {Promise<import('./prepare.mjs').Prepared | undefined>} Undefined if it failed.
  */
 export async function runPreparation(step, env) {
-  const child = spawn(process.execPath, ['tools/test/prepare.mjs', step], { cwd: root, stdio: ['ignore', 'pipe', 'inherit'], env });
+  mkdirSync(cache, { recursive: true });
+  // With --close, a program that the step leaves running does not keep the lock.
+  const locked = ['--close', join(cache, `${step}.lock`), process.execPath, 'tools/test/prepare.mjs', step];
+  const child = spawn('flock', locked, { cwd: root, stdio: ['ignore', 'pipe', 'inherit'], env });
   const [chunks, [status]] = await Promise.all([child.stdout.toArray(), once(child, 'close')]);
   return status === 0 ? JSON.parse(Buffer.concat(chunks).toString()) : undefined;
 }

@@ -1,11 +1,13 @@
 /** The real runner in a project of its own, whose test files log their runs and fail on request. */
-import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { DIRECTORIES } from '../../jest.config.mjs';
 import { testIf } from '../../test/fixtures/skip.js';
+import { until } from '../../test/fixtures/until.js';
 import { LANES } from './lanes.mjs';
 import { isDebianRoot, root } from './place.mjs';
 import { canMakeNamespaces } from './processes.mjs';
@@ -151,6 +153,36 @@ testIf(isDebianRoot && canMakeNamespaces(), 'needs root with namespaces')("a gue
     node('tools/test.mjs', '--all', '--only', 'guest/tour,guest/docker,guest/vsock');
   }
   expect(['--tour', '--docker'].map((name) => seedsOf(name).length)).toEqual([1, 2]);
+});
+
+test('a preparation waits for the one that an interrupted run has left running', async () => {
+  addTest('libs/a', 'unit', `test('passes', () => {});`);
+  write('tools/test/preparations.mjs', `export const PREPARATIONS = [{ name: 'restic', needs: [] }];`);
+  write(
+    'tools/test/prepare.mjs',
+    `import { appendFileSync, existsSync } from 'node:fs';
+    import { setTimeout } from 'node:timers/promises';
+    appendFileSync('steps.log', 'begin ');
+    while (existsSync('hold')) await setTimeout(10);
+    appendFileSync('steps.log', 'end ');
+    console.log('{}');`,
+  );
+  for (const name of ['hold', 'steps.log']) write(name, '');
+  const steps = (): string => readFileSync(join(project, 'steps.log'), 'utf8');
+  const env = { ...process.env, INCUS_TEST_CACHE: join(project, 'cache') };
+  const start = () => spawn(process.execPath, ['tools/test.mjs', '--only', 'unit'], { cwd: project, env, stdio: 'ignore' });
+  const hasWaiter = (): boolean =>
+    new RegExp(`-> FLOCK .*:${statSync(join(project, 'cache/restic.lock')).ino} `).test(readFileSync('/proc/locks', 'utf8'));
+
+  const interrupted = start();
+  await until(() => steps() !== '', 30_000, 'the first preparation');
+  interrupted.kill('SIGINT');
+  await once(interrupted, 'exit');
+  const exited = once(start(), 'exit');
+  await until(() => steps() !== 'begin ' || hasWaiter(), 30_000, 'the second preparation');
+  rmSync(join(project, 'hold'));
+  expect(await exited).toEqual([0, null]);
+  expect(steps()).toBe('begin end begin end ');
 });
 
 test('plain jest adds up the coverage of test files that share a module, and leaves the host tests out', () => {
