@@ -21,6 +21,8 @@ beforeEach(() => {
   for (const directory of Object.values(DIRECTORIES).flat()) mkdirSync(join(project, directory), { recursive: true });
   symlinkSync(join(root, 'node_modules'), join(project, 'node_modules'));
   write('tools/test/preparations.mjs', 'export const PREPARATIONS = [];');
+  // The runner compares the enabled services before and after a run, and this host may install packages meanwhile.
+  write('tools/services.mjs', readFileSync(join(root, 'tools/services.mjs'), 'utf8').replace("etc = '/etc'", "etc = 'etc'"));
 });
 afterEach(() => rmSync(project, { recursive: true }));
 
@@ -106,6 +108,19 @@ test('skipped tests are printed with their reason, one without a reason fails li
   expect(stdout).toMatch(/^Failed:.*throws later/ms);
   expect(stdout).toContain('forgotten: skipped without a reason');
   expect(status).toBe(1);
+});
+
+test('a service that was enabled during the run fails it', () => {
+  addTest(
+    'libs/a',
+    'enabling',
+    `import { mkdirSync, symlinkSync } from 'node:fs';
+    test('enables', () => {
+      mkdirSync('etc/rc2.d', { recursive: true });
+      symlinkSync('../init.d/etcd', 'etc/rc2.d/S01etcd');
+    });`,
+  );
+  expect(run().stdout).toMatch(/^Failed:\n {2}etc\/rc2.d\/S01etcd: this service was enabled during the run\n1 passed, 1 failed\n$/m);
 });
 
 test('--ci counts the results of npm test, failures included, and runs the files with skipped tests again', () => {
