@@ -5,6 +5,7 @@ import { Fault, notFound } from '@incus/base/fault.js';
 import type { EndedOperation } from '@incus/api/server/operation.js';
 import { DaemonSlice } from '../../../../../../test/fixtures/daemon-slice.js';
 import { RoleHolder } from '../../../../../../test/fixtures/role-holder.js';
+import { until } from '../../../../../../test/fixtures/until.js';
 import { type OperationSpec, RefusedWork } from '../operation.js';
 import { OperationsService } from '../operations.service.js';
 import { HistoryFiles } from './history-files.js';
@@ -174,4 +175,10 @@ test('operations.retention hides older operations', async () => {
   jest.spyOn(Date, 'now').mockImplementation(() => now() + 61_000);
   expect(await idsIn()).toEqual([]);
   expect((await slice.ask('GET', `/1.0/x-operations/${id}`)).status).toBe(404);
+});
+
+test('a client that asks after the daemon has forgotten an operation still learns its outcome', async () => {
+  const begun = await slice.ask('POST', '/1.0/instances', { name: 'late', source: { type: 'none' } });
+  await until(async () => (await slice.ask('GET', begun.operation)).status === 404, 30_000, 'the daemon to forget the operation');
+  expect(await slice.outcome(begun)).toBe('');
 });
