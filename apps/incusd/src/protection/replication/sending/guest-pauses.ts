@@ -10,7 +10,7 @@ import { SpecBuilder } from '../../../instances/spec/spec-builder.js';
 import { barrierOf, Meeting } from './meeting.js';
 
 export const PAUSE_MS_MAX = 30_000;
-export const TOO_LONG = `The changed files of the instance cannot be sent within a pause of ${PAUSE_MS_MAX / 1000} s. Move its volumes to a zfs, btrfs or thin lvm pool`;
+export const TOO_LONG = `The volumes of the instance cannot be captured within a pause of ${PAUSE_MS_MAX / 1000} s. If they are on a zfs, btrfs or thin lvm pool, check the load of both members. Otherwise move them to such a pool`;
 
 /** How long frozen guests wait for one that is slow to freeze. */
 const FREEZE_GAP_MS = 3_000;
