@@ -114,7 +114,8 @@ export class ReplicationScheduler {
       if (errors === undefined) return 'idle';
       if (!errors.has(instanceId)) return 'done';
       const error = errors.get(instanceId);
-      if (error === LEFT_BEHIND || isPauseTooLong(error)) return 'slow';
+      if (error === LEFT_BEHIND) return 'slow';
+      if (isPauseTooLong(error)) return 'long-pause';
       return this.peers.isReachable(target) ? 'failed' : 'unreachable';
     };
     this.timetable.finish(batch, outcomeOf, begunMs, performance.now());

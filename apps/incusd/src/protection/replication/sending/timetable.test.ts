@@ -65,14 +65,17 @@ test('failures are retried less and less often, but at least once an interval', 
   expect(waits).toEqual([4, 8, 16, 32, 60, 60]);
 });
 
-test('an update whose pause is too long is retried later than the interval', () => {
+test.each([
+  ['slow', [360, 660, 1260, 2460, 3660, 3660]],
+  ['long-pause', [4, 660, 1260, 2460, 3660, 3660]],
+] as const)('updates that end as %s are retried after %j s', (outcome, expected) => {
   const timetable = timetableOf([planOf(1, undefined)]);
-  const minutes = Array.from({ length: 6 }, () => {
+  const seconds = Array.from({ length: 6 }, () => {
     const nowMs = timetable.nextMs;
-    for (const batch of timetable.begin(nowMs)) timetable.finish(batch, () => 'slow', nowMs, nowMs);
-    return (timetable.nextMs - nowMs) / 60_000;
+    for (const batch of timetable.begin(nowMs)) timetable.finish(batch, () => outcome, nowMs, nowMs);
+    return (timetable.nextMs - nowMs) / 1000;
   });
-  expect(minutes).toEqual([6, 11, 21, 41, 61, 61]);
+  expect(seconds).toEqual(expected);
 });
 
 const idsIn = (batches: readonly Batch[]): number[][] => batches.map((batch) => batch.map(({ instanceId }) => instanceId));

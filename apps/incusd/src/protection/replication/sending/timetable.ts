@@ -5,7 +5,7 @@ import { hasShare, SLOW_WORK } from '../../../core/operations/slow-work.js';
 /** First copies take long, so they get this part of the slots at most. */
 const FIRST_SLOTS = SLOW_WORK.replication.slots / 2;
 const RETRY_MS = { first: 2_000, max: 300_000 };
-/** After a pause that was too long for the guest, or would have been. */
+/** After an update that was too slow for its group, and after a failed retry whose pause was too long, or would have been. */
 const SLOW_RETRY_MS = { first: 300_000, max: 3_600_000 };
 /** Allows for a late timer and a slower update. */
 const MARGIN_MS = 500;
@@ -34,7 +34,7 @@ export interface Job {
 /** Jobs of one group and one target that run together. */
 export type Batch = readonly [Job, ...Job[]];
 
-export type Outcome = 'done' | 'idle' | 'failed' | 'slow' | 'unreachable';
+export type Outcome = 'done' | 'idle' | 'failed' | 'long-pause' | 'slow' | 'unreachable';
 
 export const contentOf = (plan: ReplicationPlan): string =>
   JSON.stringify([
@@ -112,7 +112,10 @@ export class Timetable {
   }
 
   /** The next update begins so early that it ends before the copy is older than the interval. */
-  private reschedule(job: Job, outcome: Outcome, begunMs: number, nowMs: number): void {
+  private reschedule(job: Job, reported: Outcome, begunMs: number, nowMs: number): void {
+    // One long pause says nothing about the guest: a daemon or a disk may have hung during it.
+    const ofLongPause = job.failures === 0 ? 'failed' : 'slow';
+    const outcome = reported === 'long-pause' ? ofLongPause : reported;
     this.running.delete(job);
     job.isRunning = false;
     job.failures = outcome === 'failed' || outcome === 'slow' ? job.failures + 1 : 0;
