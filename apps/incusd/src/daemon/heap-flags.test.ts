@@ -3,7 +3,10 @@ import { promisify } from 'node:util';
 import { expect, test } from '@jest/globals';
 import { HEAP_FLAGS } from './heap-flags.js';
 
-/** Holds as many objects as a daemon, collects as an idle one does, and prints how many full collections 256 MiB of buffers cause. */
+/**
+ * Holds as many objects as a daemon, collects as an idle one does, and prints how many full collections 256 MiB of buffers cause.
+ * V8 frees buffers on a thread that lags by any amount on a busy host. Here it frees them at once, and 8 MiB stand for a usual lag.
+ */
 const TRANSFER = `
 import { Session } from 'node:inspector/promises';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -19,10 +22,12 @@ session.disconnect();
 
 const profiler = new GCProfiler();
 profiler.start();
+globalThis.lag = Array.from({ length: 128 }, () => Buffer.allocUnsafeSlow(64 * 1024));
 for (let chunk = 0; chunk < 4096; chunk++) await turn(Buffer.allocUnsafeSlow(64 * 1024));
 console.log(profiler.stop().statistics.filter(({ gcType }) => gcType === 'MarkSweepCompact').length);`;
 
 test('a transfer after an idle time causes no full collection on this Node', async () => {
-  const options = ['--max-semi-space-size=4', '--input-type=module', '--eval', TRANSFER];
+  const flags = ['--max-semi-space-size=4', '--no-memory-reducer', '--no-concurrent-array-buffer-sweeping'];
+  const options = [...flags, '--input-type=module', '--eval', TRANSFER];
   expect(await promisify(execFile)(process.execPath, [...options, '--', ...HEAP_FLAGS])).toEqual({ stdout: '0\n', stderr: '' });
 }, 60_000);
