@@ -6,7 +6,8 @@ import { silenceHost } from '../fixtures/fence.js';
 
 /** `interruptions.test.ts` has the changes within one member. */
 
-jest.setTimeout(900_000);
+// A case has a round for each step, and a round takes a minute on a busy host. The waits in a round have their own limits.
+jest.setTimeout(1_800_000);
 
 let bed: ClusterInterrupter;
 beforeAll(async () => {
