@@ -104,7 +104,7 @@ async function replicate(stack: CorpusStack, home: TestDaemon): Promise<string[]
   };
   await until(areCopied, 30_000, 'copies of one instant', SLOW_POLL_MS);
   // A member gets its lease some time after healing is turned on.
-  const hasLease = async (): Promise<boolean> => !JSON.stringify(await stack.protection(home)).includes('"no-lease"');
+  const hasLease = async (): Promise<boolean> => (await stack.protection(home)).every(({ failover }) => failover.x_code !== 'no-lease');
   await until(hasLease, 30_000, 'the lease of m1', SLOW_POLL_MS);
   // The members share one file system, so m2 would have the paths of m1.
   stack.loseHostPaths();
