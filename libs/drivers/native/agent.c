@@ -103,9 +103,9 @@ static void print_interfaces(FILE *out, pid_t pid)
 static void print_file(FILE *out, const char *path)
 {
 	/* Some figures have a line per CPU. */
-	char content[16384];
+	static char content[256 * 1024];
 
-	if (read_file(path, content, sizeof(content)) < 0)
+	if (read_whole_file(path, content, sizeof(content)) < 0)
 		fputs("null", out);
 	else
 		json_print_string(out, content);

@@ -2,7 +2,8 @@
  * exec PID START-TIME UID GID PERSONALITY CWD FILTER-CACHE TERMINAL STDOUT STDERR
  *      CGROUPS cgroup... LIMITS limit... VARIABLES variable... command...
  *
- * Runs a command inside a container, as confined as its init process. TERMINAL is COLUMNSxROWS or "-": with a terminal,
+ * Runs a command inside a container, as confined as the container was at its start. FILTER-CACHE is in its run directory.
+ * TERMINAL is COLUMNSxROWS or "-": with a terminal,
  * one of the container's own is used, without, the command gets three pipes; their data goes through our standard streams.
  * STDOUT and STDERR are "-", or files of the host that a command without a terminal appends to; it then has no input.
  * With INCUS_RECORD_* in our environment, it does so through record.c.
@@ -24,6 +25,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
+#include <libgen.h>
 #include <linux/filter.h>
 #include <linux/limits.h>
 #include <sched.h>
@@ -52,7 +54,7 @@ struct order {
 	gid_t gid;
 	unsigned long personality;
 	const char *cwd;
-	const char *filter_cache;
+	const char *run_dir;
 	bool terminal;
 	int columns, rows;
 	/* NULL without files. */
@@ -99,7 +101,7 @@ static void parse(struct order *order, int argc, char **argv)
 	order->gid = (gid_t)number_of(argv[5], "group");
 	order->personality = (unsigned long)number_of(argv[6], "personality");
 	order->cwd = argv[7];
-	order->filter_cache = argv[8];
+	order->run_dir = dirname(strdup(argv[8]));
 	order->terminal = sscanf(argv[9], "%dx%d", &order->columns, &order->rows) == 2;
 	for (int i = 0; i < 2; i++)
 		order->files[i] = strcmp(argv[10 + i], "-") == 0 ? NULL : argv[10 + i];
@@ -289,6 +291,9 @@ static void __attribute__((noreturn)) run_inside(struct order *order)
 	setsid();
 	if (setgroups(0, NULL) < 0 || setresgid(0, 0, 0) < 0 || setresuid(0, 0, 0) < 0)
 		refuse("become root of the instance");
+	/* A change of credentials resets this flag to the host's default. */
+	if (prctl(PR_SET_DUMPABLE, 0) < 0)
+		refuse("hide memory from the instance");
 	join_groups();
 	if (order->terminal)
 		take_terminal(order);
@@ -367,20 +372,22 @@ int command_exec(int argc, char **argv)
 
 	parse(&order, argc, argv);
 	order.namespaces = task_namespaces(order.task.pid);
-	if (order.namespaces < 0)
+	if (order.namespaces < 0 || (order.namespaces & CLONE_NEWNS) == 0)
 		fail("instance is not running");
-	if ((order.namespaces & CLONE_NEWUSER) == 0)
+	if (confinement_load(&order.confinement, &order.task, order.run_dir) < 0)
+		fail("read confinement of the instance");
+	if (!order.confinement.has_users)
 		become_memory_copy(argv);
 	/* Nothing of the daemon's may leak into the container. */
-	syscall(SYS_close_range, CONTROL_FD, ~0U, 4 /* CLOSE_RANGE_CLOEXEC */);
-	prctl(PR_SET_DUMPABLE, 0);
+	if (syscall(SYS_close_range, CONTROL_FD, ~0U, 4 /* CLOSE_RANGE_CLOEXEC */) < 0 || prctl(PR_SET_DUMPABLE, 0) < 0)
+		fail("hide descriptors and memory from the instance");
 	signal(SIGPIPE, SIG_IGN);
 	if (order.detached != NULL)
 		detach_from_daemon();
 	if (order.files[0] != NULL && order.files[1] != NULL)
 		recorder = recorder_start(order.files, order.cgroups, order.pipes);
-	if (confinement_read(&order.confinement, &order.task, order.filter_cache) < 0)
-		fail("read confinement of the instance");
+	if (confinement_prepare(&order.confinement, &order.task, order.run_dir) < 0)
+		fail("read the system call filter of the instance");
 	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets) < 0)
 		fail("socket pair");
 	if (order.detached != NULL)

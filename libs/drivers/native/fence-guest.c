@@ -34,12 +34,13 @@ bool guest_open(struct guest *guest, const char *run_dir, const char *key)
 	return task_open(&guest->init, pid, start) >= 0;
 }
 
-static bool freezer_find(struct freezer *freezer, pid_t pid)
+static bool freezer_find(struct freezer *freezer, const struct guest *guest)
 {
-	char groups[8192], *group, *payload;
+	/* Room for the longest path in each of 16 hierarchies. */
+	char groups[16 * (PATH_MAX + 64)], *group, *payload;
 
-	snprintf(freezer->path, sizeof(freezer->path), "/proc/%d/cgroup", pid);
-	if (read_file(freezer->path, groups, sizeof(groups)) < 0)
+	snprintf(freezer->path, sizeof(freezer->path), "%s/%s", guest->run_dir, guest->key);
+	if (confinement_cgroups(&guest->init, freezer->path, groups, sizeof(groups)) < 0)
 		return false;
 	/* A guest chooses the names of its own cgroups, so only the host says which version has the freezer. */
 	freezer->is_v1 = access("/sys/fs/cgroup/freezer/tasks", F_OK) == 0;
@@ -84,7 +85,7 @@ bool guest_set_frozen(const struct guest *guest, bool is_frozen)
 
 	if (!guest->is_container)
 		return send_signal(guest, is_frozen ? SIGSTOP : SIGCONT);
-	return freezer_find(&freezer, guest->init.pid) && freezer.is_whole_container && freezer_set(&freezer, is_frozen);
+	return freezer_find(&freezer, guest) && freezer.is_whole_container && freezer_set(&freezer, is_frozen);
 }
 
 /* Kills the processes of a frozen cgroup and of those below it, and closes `group`. */
@@ -115,7 +116,7 @@ void guest_kill(const struct guest *guest)
 {
 	struct freezer freezer;
 	/* Before the kill, after which the process may be gone. */
-	bool has_freezer = guest->is_container && freezer_find(&freezer, guest->init.pid);
+	bool has_freezer = guest->is_container && freezer_find(&freezer, guest);
 
 	if (!send_signal(guest, SIGKILL))
 		complain("fence: kill %s: %s", guest->key, strerror(errno));

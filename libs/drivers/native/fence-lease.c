@@ -107,7 +107,7 @@ bool may_start(const char *run_dir, const char *key)
 	struct lease lease;
 
 	if (!guest_file(run_dir, key, "leased", wanted, sizeof(wanted)))
-		return true;
+		return errno == ENOENT;
 	lease = lease_read(run_dir);
 	return lease.state == LEASE_NONE || (lease.state == LEASE_HELD && strcmp(wanted, lease.epoch) == 0);
 }

@@ -72,8 +72,11 @@ static int set_guest_muted(const struct guest *guest, bool is_muted)
 {
 	int namespaces = task_namespaces(guest->init.pid), host, failure;
 
+	/* A container that is ending has no namespaces. */
+	if (namespaces < 0)
+		return errno == ENOENT ? 0 : errno;
 	/* It may use the host's own NICs. */
-	if (namespaces < 0 || (namespaces & CLONE_NEWNET) == 0)
+	if ((namespaces & CLONE_NEWNET) == 0)
 		return 0;
 	if ((host = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC)) < 0)
 		return errno;

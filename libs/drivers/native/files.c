@@ -4,7 +4,7 @@
  * Serves a container's tree as SFTP version 3 on descriptor 3, a socket. Of a running container (PID is not 0) the
  * tree is the one its processes see, with their user ids; of a stopped one it is ROOT, whose ids on disk are the
  * container's. Either way the tree is our root directory, so no link in it, however hostile, leads out.
- * Requests that write run in the CGROUPs of a running container: see sftp-writer.c.
+ * Requests that write run in the CGROUPs of a running container: see sftp-writer.c. INCUS_RUN_DIR names its run directory.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -40,7 +40,10 @@ static void prepare_writer(const struct task *init, char **groups)
 	if (score < 0 || write_all(score, "1000", 4) < 0)
 		fail("raise the OOM score");
 	close(score);
-	for (; *groups != NULL && place.group_count < sizeof(place.groups) / sizeof(place.groups[0]); groups++) {
+	for (; *groups != NULL; groups++) {
+		errno = E2BIG;
+		if (place.group_count == sizeof(place.groups) / sizeof(place.groups[0]))
+			fail("open cgroup %s", *groups);
 		if ((place.groups[place.group_count++] = cgroup_open(*groups)) < 0)
 			fail("open cgroup %s", *groups);
 		if (strncmp(*groups, "unified:", 8) != 0)
@@ -53,32 +56,18 @@ static void prepare_writer(const struct task *init, char **groups)
 		fail("prepare the writer");
 }
 
-/* False without AppArmor. */
-static bool read_profile(pid_t pid, char *label, size_t size)
-{
-	char path[64], *mode;
-
-	snprintf(path, sizeof(path), "/proc/%d/attr/apparmor/current", pid);
-	if (read_file(path, label, size) < 0)
-		return false;
-	label[strcspn(label, "\n")] = '\0';
-	mode = strstr(label, " (");
-	if (mode != NULL)
-		*mode = '\0';
-	return true;
-}
-
 /* Returns the file through which we take the container's AppArmor label, or -1 if it has none of its own. */
-static int open_profile(pid_t pid, char *label, size_t size)
+static int open_profile(const struct confinement *confinement)
 {
-	char own[512];
+	char own[LABEL_BYTES];
+	size_t length = strlen(confinement->label);
 	int fd;
 
-	if (!read_profile(getpid(), own, sizeof(own)))
+	if (!confinement->is_apparmor || length == 0)
 		return -1;
-	if (!read_profile(pid, label, size))
-		fail("instance is not running");
-	if (strcmp(label, own) == 0 || strcmp(label, "unconfined") == 0)
+	if (read_whole_file("/proc/self/attr/apparmor/current", own, sizeof(own)) < 0)
+		fail("read own security label");
+	if (strncmp(own, confinement->label, length) == 0 && strncmp(own + length, " (", 2) == 0)
 		return -1;
 	fd = open("/proc/self/attr/apparmor/current", O_WRONLY | O_CLOEXEC);
 	if (fd < 0)
@@ -89,27 +78,25 @@ static int open_profile(pid_t pid, char *label, size_t size)
 static void enter_running(pid_t pid, unsigned long long start_time, char **groups, char **argv)
 {
 	struct task task;
-	char label[512];
+	struct confinement confinement;
 	int namespaces, profile;
 
 	if (task_open(&task, pid, start_time) < 0)
 		fail("instance is not running");
 	namespaces = task_namespaces(pid);
-	if (namespaces < 0)
+	if (namespaces < 0 || (namespaces & CLONE_NEWNS) == 0)
 		fail("instance is not running");
-	if ((namespaces & CLONE_NEWUSER) == 0)
+	if (confinement_load(&confinement, &task, getenv("INCUS_RUN_DIR")) < 0)
+		fail("read confinement of the instance");
+	if (!confinement.has_users)
 		become_memory_copy(argv);
 	if (groups != NULL)
 		prepare_writer(&task, groups);
-	profile = open_profile(pid, label, sizeof(label));
-	namespaces &= CLONE_NEWUSER | CLONE_NEWNS;
-	if (namespaces != 0 && setns(task.pidfd, namespaces) < 0)
-		fail("join namespaces");
-	if (setgroups(0, NULL) < 0 || setresgid(0, 0, 0) < 0 || setresuid(0, 0, 0) < 0)
-		fail("become root of the instance");
+	profile = open_profile(&confinement);
+	task_join(&task, namespaces & (CLONE_NEWUSER | CLONE_NEWNS), 0, 0);
 	if (chdir("/") < 0)
 		fail("enter root");
-	if (profile >= 0 && (dprintf(profile, "changeprofile %s", label) < 0 || close(profile) < 0))
+	if (profile >= 0 && (dprintf(profile, "changeprofile %s", confinement.label) < 0 || close(profile) < 0))
 		fail("apply security label");
 }
 
@@ -163,9 +150,9 @@ int command_files(int argc, char **argv)
 		fail("usage: files PID START-TIME ROOT [read-only | no-set-id | cgroups CGROUP...]");
 	if (no_set_id)
 		settable_modes = 01777;
-	prctl(PR_SET_DUMPABLE, 0);
+	if (prctl(PR_SET_DUMPABLE, 0) < 0 || syscall(SYS_close_range, STREAM_FD + 1, ~0U, 0) < 0)
+		fail("hide descriptors and memory from the instance");
 	signal(SIGPIPE, SIG_IGN);
-	syscall(SYS_close_range, STREAM_FD + 1, ~0U, 0);
 	pid = (pid_t)number_of(argv[2], "pid");
 	/* Before the root changes: afterwards this /proc is out of reach, and the instance's own is not to be trusted. */
 	descriptors = open("/proc", O_PATH | O_DIRECTORY | O_CLOEXEC);

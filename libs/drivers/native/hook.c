@@ -2,7 +2,8 @@
  * hook RUN-DIR KEY start|stop|drain
  *
  * Called by LXC. "start" (lxc.hook.start-host) records which processes the instance consists of, so that a daemon can
- * find it again without asking anyone. "stop" (lxc.hook.post-stop) tells the daemon how the instance ended; where none
+ * find it again without asking anyone, and how it is confined.
+ * "stop" (lxc.hook.post-stop) tells the daemon how the instance ended; where none
  * listens it ends at once. After a reboot it fails on purpose, which keeps LXC from starting the instance by itself:
  * the daemon starts it again with its current configuration, and LXC 5 would do so without the root's id map.
  * "drain" (lxc.hook.stop) waits until the supervisor of intercepted calls and output.c have ended, so that LXC can remove the cgroups.
@@ -57,7 +58,9 @@ static void link_former_name(pid_t init)
 
 static int record_start(const char *run_dir, const char *key)
 {
-	char path[4096], temporary[4200], parent[32];
+	char path[4096], temporary[4200];
+	unsigned long long parent;
+	struct task task;
 	const char *written = getenv("LXC_PID");
 	pid_t init, monitor;
 	int fd;
@@ -71,9 +74,12 @@ static int record_start(const char *run_dir, const char *key)
 	if (written == NULL)
 		fail("LXC_PID is not set");
 	init = (pid_t)number_of(written, "LXC_PID");
-	if (task_status(init, "PPid:", parent, sizeof(parent)) < 0)
+	if (task_status_number(init, "PPid:", 10, &parent) < 0)
 		fail("find monitor");
-	monitor = (pid_t)number_of(parent, "parent");
+	monitor = (pid_t)parent;
+	snprintf(path, sizeof(path), "%s/%s", run_dir, key);
+	if (task_open(&task, init, task_start_time(init)) < 0 || confinement_record(&task, path) < 0)
+		fail("record confinement");
 	snprintf(path, sizeof(path), "%s/%s/init", run_dir, key);
 	snprintf(temporary, sizeof(temporary), "%s.new", path);
 	fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);

@@ -22,9 +22,9 @@ static bool has_exec(void)
 		fail("list processes");
 	for (struct dirent *entry; !is_found && (entry = readdir(processes)) != NULL;) {
 		pid_t pid = atoi(entry->d_name);
-		char parent[32];
+		unsigned long long parent;
 
-		is_found = pid > 1 && task_status(pid, "PPid:", parent, sizeof(parent)) >= 0 && atoi(parent) == 0;
+		is_found = pid > 1 && task_status_number(pid, "PPid:", 10, &parent) == 0 && parent == 0;
 	}
 	closedir(processes);
 	return is_found;

@@ -173,7 +173,7 @@ static int enter(char *path)
 	return mkdir(path, 0755) < 0 && errno != EEXIST ? -1 : chdir(path);
 }
 
-/* Restricts this process too, because further commands get what it has: see confine.c. */
+/* Restricts this process too, because the command may trace it. */
 static void confine(const struct order *order)
 {
 	struct mount_attr readonly = { .attr_set = MOUNT_ATTR_RDONLY };
@@ -184,10 +184,8 @@ static void confine(const struct order *order)
 		if (syscall(SYS_mount_setattr, AT_FDCWD, "/", 0, &readonly, sizeof(readonly)) < 0)
 			fail("Cannot make the root file system read-only");
 	}
-	for (int capability = 0; prctl(PR_CAPBSET_READ, capability) >= 0; capability++) {
-		if ((order->capabilities >> capability & 1) == 0 && prctl(PR_CAPBSET_DROP, capability) < 0)
-			fail("Cannot drop capability %d", capability);
-	}
+	if (limit_bounding_set(order->capabilities) < 0)
+		fail("Cannot drop capabilities");
 	if (order->no_new_privileges && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0)
 		fail("Cannot forbid new privileges");
 }

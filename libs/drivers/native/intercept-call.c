@@ -73,7 +73,7 @@ static const char *read_policy(const struct container *container)
 	char path[PATH_MAX];
 
 	snprintf(path, sizeof(path), "%s/intercept.policy", container->run_dir);
-	return read_file(path, policy, sizeof(policy)) < 0 ? "" : policy;
+	return read_whole_file(path, policy, sizeof(policy)) < 0 ? "" : policy;
 }
 
 /* Any user can create a nested user namespace and have every capability in it. Those do not count. */
@@ -89,7 +89,7 @@ static bool has_capabilities(struct call *call, uint64_t needed)
 	if (ours.st_dev != theirs.st_dev || ours.st_ino != theirs.st_ino)
 		return false;
 	snprintf(path, sizeof(path), "/proc/self/fd/%d/status", call->proc);
-	return read_file(path, status, sizeof(status)) >= 0 && credentials_parse(&call->caller, status) &&
+	return read_whole_file(path, status, sizeof(status)) >= 0 && credentials_parse(&call->caller, status) &&
 	       (call->caller.effective & needed) == needed;
 }
 

@@ -71,14 +71,14 @@ static int take_limits(const struct call *call)
 
 long mount_by_fuse(struct call *call, const char *program)
 {
-	char filter_cache[PATH_MAX];
+	const struct container *container = call->container;
 	pid_t child;
 	int status;
 
-	snprintf(filter_cache, sizeof(filter_cache), "%s/seccomp.bpf", call->container->run_dir);
 	snprintf(source, sizeof(source), "%s#%s", program, call->request.mount.source);
 	write_options(&call->request);
-	if (take_limits(call) < 0 || confinement_read(&confinement, &call->container->init, filter_cache) < 0 || join_namespace(call, "pid") < 0)
+	if (take_limits(call) < 0 || confinement_load(&confinement, &container->init, container->run_dir) < 0 ||
+	    confinement_prepare(&confinement, &container->init, container->run_dir) < 0 || join_namespace(call, "pid") < 0)
 		return -EIO;
 	confinement.bounding_set &= call->caller.bounding;
 	child = fork();

@@ -282,12 +282,10 @@ static int open_socket(void)
 static void open_container(char **argv)
 {
 	struct task monitor;
-	char path[64];
 
 	container = (struct container){ .run_dir = argv[2], .started_at = strtoull(argv[5], NULL, 10), .cgroups = argv + 8 };
-	snprintf(path, sizeof(path), "/proc/%s/ns/user", argv[4]);
 	/* Opened first: the check of the start time then covers it. */
-	container.user_namespace = open(path, O_RDONLY | O_CLOEXEC);
+	container.user_namespace = task_user_namespace((pid_t)number_of(argv[4], "pid"));
 	if (container.user_namespace < 0 || task_open(&container.init, (pid_t)number_of(argv[4], "pid"), container.started_at) < 0 ||
 	    task_open(&monitor, (pid_t)number_of(argv[6], "pid"), strtoull(argv[7], NULL, 10)) < 0)
 		fail("instance is not running");

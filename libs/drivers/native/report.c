@@ -92,3 +92,39 @@ ssize_t read_file(const char *path, char *buffer, size_t size)
 	buffer[used] = '\0';
 	return (ssize_t)used;
 }
+
+ssize_t read_whole_file(const char *path, char *buffer, size_t size)
+{
+	FILE *file = fopen(path, "re");
+	size_t used;
+	int cause;
+
+	if (file == NULL)
+		return -1;
+	used = fread(buffer, 1, size, file);
+	cause = ferror(file) ? errno : used == size ? EFBIG : 0;
+	fclose(file);
+	errno = cause;
+	if (cause != 0)
+		return -1;
+	buffer[used] = '\0';
+	return (ssize_t)used;
+}
+
+int replace_file(const char *path, const void *data, size_t size)
+{
+	char staged[PATH_MAX + 16];
+	int fd, written, cause;
+
+	snprintf(staged, sizeof(staged), "%s.%d", path, getpid());
+	fd = open(staged, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
+	if (fd < 0)
+		return -1;
+	written = write_all(fd, data, size);
+	if (close(fd) == 0 && written == 0 && rename(staged, path) == 0)
+		return 0;
+	cause = errno;
+	unlink(staged);
+	errno = cause;
+	return -1;
+}

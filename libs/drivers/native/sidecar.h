@@ -73,11 +73,16 @@ long long number_of(const char *text, const char *meaning);
 int write_all(int fd, const void *data, size_t size);
 /* First `size - 1` bytes of a file as a string; returns their count or -1. */
 ssize_t read_file(const char *path, char *buffer, size_t size);
+/* The same, but a longer file fails with EFBIG. Use it where a guest has a say in the length. */
+ssize_t read_whole_file(const char *path, char *buffer, size_t size);
+/* Readers see the old content or the new. Returns -1 on failure. */
+int replace_file(const char *path, const void *data, size_t size);
 
 /* task.c: a process known by its number and start time, so that a recycled number is never mistaken for it. */
 struct task {
 	pid_t pid;
 	int pidfd;
+	unsigned long long start_time;
 };
 /* Field 22 of /proc/PID/stat, in clock ticks since boot; 0 when there is no such process. */
 unsigned long long task_start_time(pid_t pid);
@@ -85,8 +90,12 @@ unsigned long long task_start_time(pid_t pid);
 void task_record_self(const char *path);
 /* Opens the process; errno is ESRCH when it is gone or another one took its number. */
 int task_open(struct task *task, pid_t pid, unsigned long long start_time);
-/* Value of a line of /proc/PID/status such as "CapBnd:", or -1. */
-int task_status(pid_t pid, const char *key, char *value, size_t size);
+/* Returns -1 if the process has ended: /proc/PID may then have shown a different one. */
+int task_check(const struct task *task);
+/* Reads the number in a line of /proc/PID/status, such as "CapBnd:". A missing line fails with ENODATA. */
+int task_status_number(pid_t pid, const char *key, int base, unsigned long long *value);
+/* Opens the user namespace of the process's container, also if the process has entered one below that. Returns -1 on failure. */
+int task_user_namespace(pid_t pid);
 /* CLONE_NEW* of the namespaces in which the process differs from us. */
 int task_namespaces(pid_t pid);
 /* Joins namespaces of the process (CLONE_NEW*) and becomes a user of theirs, or fail(). */
@@ -98,21 +107,36 @@ int cgroup_open(const char *group);
 /* Continues as a sealed in-memory copy of this program, so that a privileged container cannot write to the file. */
 void become_memory_copy(char **argv);
 
-/* confine.c: makes this process as confined as the init process of a container. */
+/* How a container was confined at its start. `run_dir` is its own directory. These functions return -1 on failure. */
+enum { LABEL_BYTES = 4096, NO_FILTER = -1 };
 struct confinement {
 	uint64_t bounding_set;
 	bool no_new_privs;
+	/* Whether it has a user namespace of its own. */
+	bool has_users;
 	/* Label for AppArmor or SELinux; empty when none. */
-	char label[512];
+	char label[LABEL_BYTES];
+	bool is_apparmor;
 	int label_fd;
-	/* Classic BPF; count 0 when the container has no filter. */
+	/* How many filters of the init process are older than that of LXC, or NO_FILTER. */
+	int filter_index;
 	unsigned short filter_count;
 	struct sock_filter *filter;
 	/* Socket to the process that answers the container's intercepted calls, or -1. */
 	int supervisor;
 };
-/* The supervisor's socket is beside `filter_cache`. */
-int confinement_read(struct confinement *confinement, const struct task *task, const char *filter_cache);
+/* confine-record.c: call it in the start hook. */
+int confinement_record(const struct task *init, const char *run_dir);
+/* Reads all but the filter itself and the supervisor. `run_dir` may be NULL. */
+int confinement_load(struct confinement *confinement, const struct task *init, const char *run_dir);
+/* Reads its cgroups, in the form of /proc/PID/cgroup. */
+int confinement_cgroups(const struct task *init, const char *run_dir, char *cgroups, size_t size);
+/* confine-filter.c */
+int confinement_find_filter(struct confinement *confinement, const struct task *init, const char *run_dir);
+/* confine.c: adds the filter and the supervisor to a loaded confinement. */
+int confinement_prepare(struct confinement *confinement, const struct task *init, const char *run_dir);
+/* Drops all other capabilities from the bounding set of this process. */
+int limit_bounding_set(uint64_t kept);
 /* To be called by the process itself before it leaves the namespaces of the host. */
 int confinement_open_label(struct confinement *confinement);
 /* To be called inside the namespaces, as root there. Returns a word for what failed, or NULL. */

@@ -2,10 +2,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>
+#include <linux/nsfs.h>
+#include <poll.h>
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
@@ -16,12 +19,12 @@
 
 unsigned long long task_start_time(pid_t pid)
 {
-	char path[64], stat[1024];
+	char path[64], stat[2048];
 	unsigned long long start = 0;
 	const char *rest;
 
 	snprintf(path, sizeof(path), "/proc/%d/stat", pid);
-	if (read_file(path, stat, sizeof(stat)) < 0)
+	if (read_whole_file(path, stat, sizeof(stat)) < 0)
 		return 0;
 	/* The name in field 2 may hold anything, parentheses included: count from the last one. */
 	rest = strrchr(stat, ')');
@@ -52,6 +55,7 @@ void task_record_self(const char *path)
 int task_open(struct task *task, pid_t pid, unsigned long long start_time)
 {
 	task->pid = pid;
+	task->start_time = start_time;
 	task->pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
 	if (task->pidfd < 0)
 		return -1;
@@ -64,26 +68,38 @@ int task_open(struct task *task, pid_t pid, unsigned long long start_time)
 	return 0;
 }
 
-int task_status(pid_t pid, const char *key, char *value, size_t size)
+int task_check(const struct task *task)
 {
-	char path[64], status[8192], *line;
-	size_t length = strlen(key);
+	int ended = poll(&(struct pollfd){ .fd = task->pidfd, .events = POLLIN }, 1, 0);
+
+	if (ended > 0)
+		errno = ESRCH;
+	return ended == 0 ? 0 : -1;
+}
+
+/* The file has no length limit: the process chooses how many groups it lists. */
+int task_status_number(pid_t pid, const char *key, int base, unsigned long long *value)
+{
+	char path[64], *line = NULL, *end;
+	size_t room = 0, length = strlen(key);
+	int cause = ENODATA;
+	FILE *status;
 
 	snprintf(path, sizeof(path), "/proc/%d/status", pid);
-	if (read_file(path, status, sizeof(status)) < 0)
+	if ((status = fopen(path, "re")) == NULL)
 		return -1;
-	for (line = status; line != NULL && *line != '\0'; line = strchr(line, '\n') ? strchr(line, '\n') + 1 : NULL) {
-		const char *end;
-
+	while (cause == ENODATA && getline(&line, &room, status) > 0) {
 		if (strncmp(line, key, length) != 0)
 			continue;
-		line += length + strspn(line + length, " \t");
-		end = line + strcspn(line, "\n");
-		snprintf(value, size, "%.*s", (int)(end - line), line);
-		return 0;
+		*value = strtoull(line + length, &end, base);
+		cause = end > line + length && *end == '\n' ? 0 : EINVAL;
 	}
-	errno = ENOENT;
-	return -1;
+	if (ferror(status))
+		cause = errno;
+	free(line);
+	fclose(status);
+	errno = cause;
+	return cause == 0 ? 0 : -1;
 }
 
 int task_namespaces(pid_t pid)
@@ -102,8 +118,12 @@ int task_namespaces(pid_t pid)
 		struct stat ours, theirs;
 
 		snprintf(path, sizeof(path), "/proc/self/ns/%s", kinds[i].name);
-		if (stat(path, &ours) < 0)
+		if (stat(path, &ours) < 0) {
+			/* A kernel can lack each kind but this one. */
+			if (errno != ENOENT || kinds[i].flag == CLONE_NEWNS)
+				return -1;
 			continue;
+		}
 		snprintf(path, sizeof(path), "/proc/%d/ns/%s", pid, kinds[i].name);
 		if (stat(path, &theirs) < 0)
 			return -1;
@@ -113,9 +133,30 @@ int task_namespaces(pid_t pid)
 	return flags;
 }
 
+int task_user_namespace(pid_t pid)
+{
+	struct stat ours, found;
+	char path[64];
+	int namespace, parent;
+
+	if (stat("/proc/self/ns/user", &ours) < 0)
+		return -1;
+	snprintf(path, sizeof(path), "/proc/%d/ns/user", pid);
+	for (namespace = open(path, O_RDONLY | O_CLOEXEC); namespace >= 0; namespace = parent) {
+		parent = ioctl(namespace, NS_GET_PARENT);
+		if (parent >= 0 && fstat(parent, &found) == 0 && found.st_dev == ours.st_dev && found.st_ino == ours.st_ino) {
+			close(parent);
+			return namespace;
+		}
+		close(namespace);
+	}
+	return -1;
+}
+
 void task_join(const struct task *task, int namespaces, uid_t uid, gid_t gid)
 {
-	if (namespaces != 0 && setns(task->pidfd, namespaces) < 0)
+	/* Once the process has ended, `namespaces` may describe a process of the host that has got its number. */
+	if (task_check(task) < 0 || (namespaces != 0 && setns(task->pidfd, namespaces) < 0))
 		fail("join namespaces");
 	if (setgroups(0, NULL) < 0 || setresgid(gid, gid, gid) < 0 || setresuid(uid, uid, uid) < 0)
 		fail("become user %u and group %u", uid, gid);

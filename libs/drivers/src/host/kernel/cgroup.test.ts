@@ -61,6 +61,10 @@ describe('groups of a container', () => {
     ]);
   });
 
+  test('a carriage return in the name of an inner cgroup does not hide the container', () => {
+    expect(containerGroups(layout(UNIFIED, ''), '0::/lxc.payload.c1/a\rb\n').unified).toBe('/sys/fs/cgroup/lxc.payload.c1');
+  });
+
   test('unified', () => {
     const found = layout(UNIFIED, 'memory pids');
     const groups = containerGroups(found, '0::/lxc.payload.p_c1/init.scope\n');

@@ -100,7 +100,8 @@ export function containerGroups(layout: CgroupLayout, procCgroup: string): Conta
   const legacy = new Map<string, string>();
   let unified: string | undefined;
   for (const line of procCgroup.split('\n')) {
-    const match = /^\d+:([^:]*):(\/.*)$/.exec(line);
+    // A guest can put a carriage return into the name of a cgroup.
+    const match = /^\d+:([^:]*):(\/.*)$/s.exec(line);
     if (match === null) continue;
     const [, names = '', path = ''] = match;
     const own = payloadPath(path);

@@ -14,6 +14,8 @@ export type ServedTree = {
   readonly seenBy?: { readonly pid: number; readonly startTicks: string } | undefined;
   /** With `seenBy`: the container's cgroups that pay for what is written. */
   readonly groups?: readonly string[];
+  /** With `seenBy`: the container's run directory, which has the record of its confinement. */
+  readonly runDir?: string;
 };
 
 export interface FileServer {
@@ -29,7 +31,8 @@ export async function startFileServer(sidecar: string, tree: ServedTree): Promis
   const { pid = 0, startTicks = '0' } = tree.seenBy ?? {};
   const { restriction, groups = [] } = tree;
   const options = restriction !== undefined ? [restriction] : groups.length > 0 ? ['cgroups', ...groups] : [];
-  const server = await startControlled([sidecar, 'files', String(pid), startTicks, tree.path, ...options], SESSION);
+  const env: Record<string, string> = tree.runDir === undefined ? {} : { INCUS_RUN_DIR: tree.runDir };
+  const server = await startControlled([sidecar, 'files', String(pid), startTicks, tree.path, ...options], { ...SESSION, env });
   server.stdin.end();
   server.stdout.resume();
   let complaint = '';

@@ -9,13 +9,13 @@ import type { Helper, RunningContainer } from './running-container.js';
  * @param container Undefined: the instance is stopped, its tree on disk is served.
  */
 export async function serveFiles(
-  { sidecarPath, cgroups }: { readonly sidecarPath: string; readonly cgroups: CgroupLayout },
+  { sidecarPath, cgroups, runDir }: { readonly sidecarPath: string; readonly cgroups: CgroupLayout; readonly runDir: string },
   container: RunningContainer | undefined,
   rootfsPath: string,
   servers: Set<Helper>,
 ): Promise<Duplex> {
   const groups = container === undefined ? [] : chargedGroups(cgroups, container.groups);
-  const server = await startFileServer(sidecarPath, { path: rootfsPath, seenBy: container?.record.init, groups });
+  const server = await startFileServer(sidecarPath, { path: rootfsPath, seenBy: container?.record.init, groups, runDir });
   const lists = container === undefined ? [servers] : [servers, container.helpers];
   for (const list of lists) list.add(server);
   // The client sees a failure as the end of its stream.

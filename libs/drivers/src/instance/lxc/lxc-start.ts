@@ -9,6 +9,7 @@ import { change, runStep, tolerating } from '../../host/lanes/steps.js';
 import { FENCE_MARKS } from '../lease/guest-marks.js';
 import { BPFFS_ERRORS, renderLxcConfig, type LxcFiles } from './lxc-config.js';
 import { type HostFacts, lackOfInterception } from './lxc-host.js';
+import { limitsOfInit } from './confinement-record.js';
 import { interceptionPolicy, interceptionRules } from './interception.js';
 import { mountedDeviceRules } from './device-access.js';
 import { diskThrottles, throttleSettings } from './disk-throttles.js';
@@ -171,10 +172,11 @@ async function prepareFiles(paths: LxcPaths, facts: HostFacts, spec: ContainerSp
   await prepareLogs(paths, files, spec);
   // Files of the previous run must not be mistaken for those of this run.
   const stale = [
-    ...['init', ...FENCE_MARKS, 'leased', 'intercept.socket', BPFFS_ERRORS].map((name) => `${files.dir}/${name}`),
+    ...['init', 'confinement', ...FENCE_MARKS, 'leased', 'intercept.socket', BPFFS_ERRORS].map((name) => `${files.dir}/${name}`),
     ...[files.filterCache, files.interceptPolicy, files.interceptRecord, files.datasets],
   ];
   const changes = [change.mkdir(files.dir, { recursive: true, mode: 0o700 }), ...stale.map((path) => change.rm(path, { force: true }))];
+  changes.push(change.writeFile(join(files.dir, 'confinement.limits'), limitsOfInit(spec.init), { mode: 0o600 }));
   if (spec.leaseEpoch !== undefined) changes.push(change.writeFile(join(files.dir, 'leased'), spec.leaseEpoch));
   if (policy !== undefined) changes.push(change.writeFile(files.interceptPolicy, policy, { mode: 0o600 }));
   if (profile !== undefined && files.seccompProfile !== undefined)

@@ -467,7 +467,8 @@ export class LxcDriver
     const found = handle === undefined ? undefined : await this.running.find(spec);
     // If the container has just stopped, its files on disk are served.
     const container = found !== undefined && isRunning(found.record.init) ? found : undefined;
-    return serveFiles({ sidecarPath: this.paths.sidecarPath, cgroups: this.host().cgroups }, container, spec.rootfsPath, this.fileServers);
+    const place = { sidecarPath: this.paths.sidecarPath, cgroups: this.host().cgroups, runDir: filesOf(this.paths, spec.key).dir };
+    return serveFiles(place, container, spec.rootfsPath, this.fileServers);
   }
 
   async connectPort(spec: ContainerSpec, target: PortTarget, signal: AbortSignal): Promise<Duplex> {

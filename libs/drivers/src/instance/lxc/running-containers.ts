@@ -1,9 +1,10 @@
 import { Fault } from '@incus/base/fault.js';
-import { controllerDir, joinableGroups, removeGroup, writeGroup } from '../../host/kernel/cgroup.js';
+import { containerGroups, controllerDir, joinableGroups, removeGroup, writeGroup } from '../../host/kernel/cgroup.js';
 import { isRunning, signalProcess } from '../../host/kernel/detached.js';
 import { cpusOfNodes } from '../../host/resources/numa-nodes.js';
 import type { DriverEvents, InstanceRef, StopTarget } from '../driver.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
+import { cgroupsAtStart } from './confinement-record.js';
 import { assignCpus, formatCpuset } from './cpu-assignment.js';
 import { allDirs, givenCpus, groupsOf } from './lxc-cgroups.js';
 import { namespaceOf } from './lxc-guests.js';
@@ -53,7 +54,8 @@ export class RunningContainers {
 
   /** Starts watching a container, so that its stop is reported. */
   adopt(ref: InstanceRef, record: RunRecord): RunningContainer {
-    const groups = groupsOf(this.host().cgroups, record.init);
+    const recorded = cgroupsAtStart(filesOf(this.paths, ref.key).dir, record.init);
+    const groups = recorded === undefined ? groupsOf(this.host().cgroups, record.init) : containerGroups(this.host().cgroups, recorded);
     const monitorGroups = groupsOf(this.host().cgroups, record.monitor);
     const cpus = givenCpus(this.host(), groups);
     const known = this.byKey.get(ref.key);

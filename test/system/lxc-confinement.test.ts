@@ -1,0 +1,108 @@
+/** Commands are confined as their container was at its start, whatever its first process does afterwards. */
+import { beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { copyFileSync, existsSync, mkdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import { bed, events, groupsNamed, hostCommand, newDriver, run, specOf, start, stopOf, until, useBed, when } from '../fixtures/lxc-bed.js';
+
+jest.setTimeout(60_000);
+
+const DENIED = { 'security.syscalls.deny': 'sethostname errno 13' };
+const REFUSED = 'hostname: sethostname: Permission denied';
+
+/** @param change What the first process does to itself: see `confinement-probe.c`. */
+async function launch(name: string, changes: Partial<ContainerSpec>, change?: string) {
+  const spec = specOf(name, changes);
+  const inside = (path: string): string => join(spec.rootfsPath, path);
+  copyFileSync(join(bed.base, 'probe'), inside('bin/probe'));
+  if (change !== undefined) {
+    rmSync(inside('sbin/init'));
+    writeFileSync(inside('sbin/init'), `#!/bin/sh\nexec /bin/probe ${change}\n`, { mode: 0o755 });
+  }
+  const handle = await start(spec);
+  if (change !== undefined) await until('the change of process 1', () => existsSync(inside('ready')));
+  const sh = async (script: string): Promise<string> => (await run(spec, handle, `exec 2>&1; ${script}`)).stdout;
+  return { spec, handle, sh, runFile: (file: string) => join(bed.base, 'run', spec.key, file) };
+}
+
+async function restartDriver(): Promise<void> {
+  await bed.driver.close();
+  bed.driver = newDriver();
+  await bed.driver.open(events);
+}
+
+when('the confinement of containers', () => {
+  useBed();
+  beforeAll(() => {
+    const source = join(import.meta.dirname, '../fixtures/confinement-probe.c');
+    hostCommand(process.env['CC'] ?? 'cc', '-static', '-pthread', '-o', join(bed.base, 'probe'), source);
+  });
+
+  describe('after process 1 has changed itself', () => {
+    test.each(['groups', 'traced'])('commands run under the filter: %s', async (change) => {
+      const { sh } = await launch(change, { config: DENIED }, change);
+      expect(await sh('hostname changed')).toBe(REFUSED);
+    });
+
+    test('commands run under the filter in a container without a record, as release 0.4.0 starts it', async () => {
+      const { sh, runFile } = await launch('released', { config: { ...DENIED, 'raw.lxc': 'lxc.no_new_privs = 1' } }, 'groups');
+      for (const file of ['confinement', 'confinement.limits', 'seccomp.bpf']) rmSync(runFile(file));
+      await restartDriver();
+      expect(await sh('hostname changed; grep NoNewPrivs /proc/self/status')).toBe(`${REFUSED}\nNoNewPrivs:\t1`);
+    });
+
+    test('commands have the capabilities of the start', async () => {
+      const { sh } = await launch('modest', { config: { 'raw.lxc': 'lxc.cap.drop = dac_override' } }, 'modest');
+      expect(await sh('grep -E "CapBnd|NoNewPrivs" /proc/self/status')).toMatch(/^CapBnd:\t\w+d\nNoNewPrivs:\t0$/);
+    });
+
+    test('commands join the cgroups of the start, also if those of process 1 have odd names', async () => {
+      const { spec, handle, sh } = await launch('moved', {});
+      const before = await sh('cat /proc/self/cgroup');
+      const groups = groupsNamed(spec.key).filter((group) => group.includes('payload') && !group.includes('cpuset'));
+      for (const odd of groups.map((group) => join(group, 'a\rb'))) {
+        mkdirSync(odd);
+        writeFileSync(join(odd, 'cgroup.procs'), String(handle.pid));
+      }
+      await restartDriver();
+      expect(await sh('cat /proc/self/cgroup')).toBe(before);
+    });
+
+    test('a forced stop ends a container whose first thread has ended', async () => {
+      const { spec, handle } = await launch('thread', {}, 'thread');
+      await until('the end of the thread', () => /^State:\tZ/m.test(readFileSync(`/proc/${handle.pid}/status`, 'utf8')));
+      await bed.driver.kill(spec);
+      expect(await stopOf(spec)).toBe('stop');
+    });
+
+    test('a new supervisor of intercepted calls does not trust a nested user namespace', async () => {
+      const { handle, runFile } = await launch('users', { config: { 'security.syscalls.intercept.mknod': 'true' } }, 'users');
+      const supervisor = (): number => Number.parseInt(readFileSync(runFile('intercept.pid'), 'utf8'), 10);
+      const first = supervisor();
+      process.kill(first, 'SIGKILL');
+      await until('a new supervisor', () => supervisor() > 0 && supervisor() !== first);
+      const descriptors = `/proc/${supervisor()}/fd`;
+      const trusted = hostCommand('find', descriptors, '-lname', 'user:*', '-printf', '%l');
+      expect(trusted).toMatch(/^user:/);
+      expect(trusted).not.toBe(readlinkSync(`/proc/${handle.pid}/ns/user`));
+    });
+  });
+
+  test('no command runs if the record is damaged', async () => {
+    const { sh, runFile } = await launch('damaged', {});
+    writeFileSync(runFile('confinement'), `${readFileSync(runFile('confinement'), 'utf8').split('\n')[0]}\n`);
+    await expect(sh('true')).rejects.toThrow('read confinement of the instance');
+  });
+
+  test('an application does not run if a filter keeps its init from dropping capabilities', async () => {
+    const application = { command: ['touch', '/ran'], cwd: '/', uid: 0, gid: 0, groups: [], stopSignal: '', capabilities: ['chown'] };
+    const init = { environment: { PATH: '/bin:/usr/bin' }, application };
+    const readBoundingSet = 23;
+    const spec = specOf('unable', { init, config: { 'security.syscalls.deny': `prctl errno 1 [0,${readBoundingSet},SCMP_CMP_EQ]` } });
+    // Its end may come before the start has returned.
+    await Promise.allSettled([start(spec)]);
+    await until('its end', async () => (await bed.driver.recover(spec)) === undefined);
+    expect((await bed.driver.consoleLog(spec)).toString()).toContain('Cannot drop capabilities');
+    expect(existsSync(join(spec.rootfsPath, 'ran'))).toBe(false);
+  });
+});
