@@ -447,7 +447,7 @@ when('inside containers on LXC', () => {
         ...spec,
         mounts: [mount({ target: '/mnt/kept' }), mount({ device: 'bad', source: '/nonexistent', target: '/mnt/bad' })],
       };
-      await expect(bed.driver.update(spec, bad, handle)).rejects.toThrow('Failed to add mount for device "bad"');
+      await expect(bed.driver.update(spec, bad, handle)).rejects.toThrow('Failed to start device "bad"');
       expect((await run(spec, handle, 'grep -c /mnt/kept /proc/self/mountinfo')).stdout).toBe('0');
     });
 

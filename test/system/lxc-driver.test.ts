@@ -164,10 +164,16 @@ when('containers on LXC', () => {
       expect(bed.stops).toEqual([]);
     });
 
+    test('a start without its root file system says why and leaves nothing', async () => {
+      const spec = specOf('life', { rootfsPath: '/nonexistent/rootfs' });
+      await expect(bed.driver.start(spec, never)).rejects.toThrow(/device "root": .*No such file or directory/);
+      expect(['run', 'devices'].filter((name) => existsSync(join(bed.base, name, spec.key)))).toEqual([]);
+    });
+
     test.each<[string, Partial<ContainerSpec>, RegExp]>([
       ['an option LXC does not know', { config: { 'raw.lxc': 'lxc.nonsense = 1' } }, /Unsupported config key/],
       ['an init that is missing', { config: { 'raw.lxc': 'lxc.init.cmd = /missing' } }, /Failed to exec "\/missing"/],
-      ['a root file system that is missing', { rootfsPath: '/nonexistent/rootfs' }, /No such file or directory/],
+      ['a root in raw.lxc that is missing', { config: { 'raw.lxc': 'lxc.rootfs.path = dir:/nonexistent' } }, /No such file or directory/],
     ])('a start that fails for %s says why and leaves nothing', async (_why, changes, reason) => {
       const spec = specOf('life', changes);
       await expect(bed.driver.start(spec, never)).rejects.toThrow(reason);

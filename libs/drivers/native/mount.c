@@ -1,10 +1,12 @@
 /*
- * mount PID START-TIME SOURCE TARGET OPTIONS [INNER...]
+ * mount PID START-TIME SOURCE TARGET staged|OPTIONS [INNER...]
  * unmount PID START-TIME TARGET [placeholder] [INNER...]
+ * unbindable PID START-TIME TARGET
  *
- * Disks of a running container. OPTIONS is a list of "ro", "nosuid", "nodev", "noexec", "noatime", "private",
- * "slave", "shared", "unbindable", "recursive", "idmap" and "file", separated by commas; "idmap" shows the owners on disk as the same numbers inside, "file" says the
- * source is not a directory. The target is created where it is missing, as root of the container and inside its own tree.
+ * Disks of a running container. A "staged" SOURCE has its final flags already (see stage.c), and an unprivileged container gets them
+ * locked. Only a privileged container can get a source directly, with the OPTIONS of mount-options.c.
+ *
+ * The target is created where it is missing, as root of the container and inside its own tree.
  * It stays when the mount goes, with "placeholder" only if it is not an empty file.
  *
  * INNER are mount points below the target, parents first. Their mounts stay in view, with their content and their open files.
@@ -14,7 +16,6 @@
 #include <fcntl.h>
 #include <linux/mount.h>
 #include <sched.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -22,51 +23,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "mount-options.h"
 #include "sidecar.h"
-
-/* From <sys/mount.h>, which does not go together with <linux/mount.h>. */
-int umount2(const char *target, int flags);
-#define MNT_DETACH 2
-#define UMOUNT_NOFOLLOW 8
-
-struct options {
-	uint64_t attributes, propagation;
-	bool recursive, idmap, file;
-};
-
-static void parse_options(char *text, struct options *options)
-{
-	static const struct {
-		const char *name;
-		uint64_t attribute, propagation;
-	} known[] = {
-		{ "ro", MOUNT_ATTR_RDONLY, 0 },	    { "nosuid", MOUNT_ATTR_NOSUID, 0 },	  { "nodev", MOUNT_ATTR_NODEV, 0 },
-		{ "noexec", MOUNT_ATTR_NOEXEC, 0 }, { "noatime", MOUNT_ATTR_NOATIME, 0 }, { "private", 0, MS_PRIVATE },
-		{ "slave", 0, MS_SLAVE },	    { "shared", 0, MS_SHARED },		  { "unbindable", 0, MS_UNBINDABLE },
-	};
-	char *rest;
-
-	for (char *word = strtok_r(text, ",", &rest); word != NULL; word = strtok_r(NULL, ",", &rest)) {
-		size_t i = 0;
-
-		while (i < sizeof(known) / sizeof(known[0]) && strcmp(word, known[i].name) != 0)
-			i++;
-		if (i < sizeof(known) / sizeof(known[0])) {
-			options->attributes |= known[i].attribute;
-			if (known[i].propagation != 0)
-				options->propagation = known[i].propagation;
-		} else if (strcmp(word, "recursive") == 0) {
-			options->recursive = true;
-		} else if (strcmp(word, "idmap") == 0) {
-			options->idmap = true;
-		} else if (strcmp(word, "file") == 0) {
-			options->file = true;
-		} else {
-			errno = 0;
-			fail("mount option %s cannot be used on a running instance", word);
-		}
-	}
-}
 
 static void open_container(struct task *task, char **argv, int *namespaces)
 {
@@ -82,39 +40,39 @@ static void open_container(struct task *task, char **argv, int *namespaces)
 	*namespaces &= CLONE_NEWUSER | CLONE_NEWNS;
 }
 
-/* A copy of the mount that belongs to no tree yet, made with the host's view and rights. */
-static int detached_copy(const char *source, const struct options *options, pid_t pid, bool has_userns)
+static int copy_of(const char *path)
 {
-	struct mount_attr attributes = { .attr_set = options->attributes, .propagation = options->propagation };
-	unsigned int recursive = options->recursive ? AT_RECURSIVE : 0;
-	int tree = (int)syscall(SYS_open_tree, AT_FDCWD, source, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | recursive);
-	char path[64];
+	return (int)syscall(SYS_open_tree, AT_FDCWD, path, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE | AT_SYMLINK_NOFOLLOW);
+}
+
+/*
+ * The kernel locks the flags of mounts, and ties them to their parents, only when it copies a mount namespace for a different user
+ * namespace. A copy of such a mount keeps the locks. Leaves this process in the container's user namespace.
+ */
+static int locked_copy(const char *source, const struct task *task, int *namespaces)
+{
+	if ((*namespaces & CLONE_NEWUSER) != 0 && (setns(task->pidfd, CLONE_NEWUSER) < 0 || unshare(CLONE_NEWNS) < 0))
+		fail("lock the flags of the mount");
+	*namespaces &= ~CLONE_NEWUSER;
+	int tree = copy_of(source);
 
 	if (tree < 0)
 		fail("open %s", source);
-	/* Of the set of access time modes one must be cleared when one is set. */
-	if ((options->attributes & MOUNT_ATTR_NOATIME) != 0)
-		attributes.attr_clr = MOUNT_ATTR__ATIME;
-	if (syscall(SYS_mount_setattr, tree, "", AT_EMPTY_PATH | recursive, &attributes, sizeof(attributes)) < 0)
-		fail("set options of %s", source);
-	if (options->idmap && has_userns) {
-		struct mount_attr map = { .attr_set = MOUNT_ATTR_IDMAP };
-		int userns;
+	return tree;
+}
 
-		snprintf(path, sizeof(path), "/proc/%d/ns/user", pid);
-		userns = open(path, O_RDONLY | O_CLOEXEC);
-		if (userns < 0)
-			fail("open user namespace");
-		map.userns_fd = (uint64_t)userns;
-		if (syscall(SYS_mount_setattr, tree, "", AT_EMPTY_PATH | recursive, &map, sizeof(map)) < 0) {
-			if (errno == EINVAL) {
-				errno = 0;
-				fail("the file system of %s has no idmapped mounts, which unprivileged containers need", source);
-			}
-			fail("idmap %s", source);
-		}
-		close(userns);
-	}
+static int direct_copy(const char *source, char *words, int namespaces)
+{
+	struct mount_options options = parse_mount_options(words);
+
+	errno = 0;
+	if ((namespaces & CLONE_NEWUSER) != 0)
+		fail("an unprivileged container gets only staged mounts");
+	int tree = (int)syscall(SYS_open_tree, AT_FDCWD, source, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | (options.is_recursive ? AT_RECURSIVE : 0));
+
+	if (tree < 0)
+		fail("open %s", source);
+	set_mount_options(tree, &options, source);
 	return tree;
 }
 
@@ -175,14 +133,9 @@ static bool create_targets(const struct inner_mount *inner)
 	return true;
 }
 
-static int copy_of(const char *path)
-{
-	return (int)syscall(SYS_open_tree, AT_FDCWD, path, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE | AT_SYMLINK_NOFOLLOW);
-}
-
 static int detach(const char *path)
 {
-	return umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW);
+	return (int)syscall(SYS_umount2, path, DETACH_WITHOUT_LINKS);
 }
 
 /* Leaves out a path whose mount went with an earlier one, or that the container has unmounted. The last entry has no path. */
@@ -213,19 +166,20 @@ static bool put_back(const struct inner_mount *inner)
 
 int command_mount(int argc, char **argv)
 {
-	struct options options = { .propagation = MS_PRIVATE };
 	struct task task;
+	struct stat source;
 	int namespaces, tree;
 
 	if (argc < 7 || argv[5][0] != '/') {
-		complain("usage: mount PID START-TIME SOURCE TARGET OPTIONS [INNER...]");
+		complain("usage: mount PID START-TIME SOURCE TARGET staged|OPTIONS [INNER...]");
 		return 2;
 	}
 	open_container(&task, argv, &namespaces);
-	parse_options(argv[6], &options);
-	tree = detached_copy(argv[4], &options, task.pid, (namespaces & CLONE_NEWUSER) != 0);
+	if (stat(argv[4], &source) < 0)
+		fail("find %s", argv[4]);
+	tree = strcmp(argv[6], "staged") == 0 ? locked_copy(argv[4], &task, &namespaces) : direct_copy(argv[4], argv[6], namespaces);
 	enter(&task, namespaces);
-	if (!create_target(argv[5], options.file))
+	if (!create_target(argv[5], !S_ISDIR(source.st_mode)))
 		return 1;
 	struct inner_mount *inner = take_off(argv + 7, argc - 7);
 	bool is_done = attach(tree, argv[5]);
@@ -266,4 +220,22 @@ int command_unmount(int argc, char **argv)
 	if (is_done && is_placeholder && lstat(argv[4], &found) == 0 && S_ISREG(found.st_mode) && found.st_size == 0)
 		unlink(argv[4]);
 	return put_back(inner) && is_done ? 0 : 1;
+}
+
+/* LXC makes every mount shared, and so does the kernel below a shared one. So this propagation can be set only afterwards. */
+int command_unbindable(int argc, char **argv)
+{
+	struct mount_attr attributes = { .propagation = MS_UNBINDABLE };
+	struct task task;
+	int namespaces;
+
+	if (argc != 5) {
+		complain("usage: unbindable PID START-TIME TARGET");
+		return 2;
+	}
+	open_container(&task, argv, &namespaces);
+	enter(&task, namespaces);
+	if (syscall(SYS_mount_setattr, AT_FDCWD, argv[4], 0, &attributes, sizeof(attributes)) < 0)
+		fail("make %s unbindable", argv[4]);
+	return 0;
 }

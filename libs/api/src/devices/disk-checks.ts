@@ -3,6 +3,7 @@ import { isFalse, isTrue, quote } from '../values/go-text.js';
 import type { DeviceCheck, DeviceContext, Subject } from './device-context.js';
 import { dependentDisks, isDependentDisk, isRootDisk, isTmpfsDisk } from './devices.js';
 import { DISK_BURST_OPTIONS, diskBurstError } from './disk-limits.js';
+import { diskOptionsError } from './mount-options.js';
 import { isSame, optionError } from './option-checks.js';
 import { octalMode } from '../values/file-mode.js';
 import { isBool } from '../values/value-checks.js';
@@ -16,6 +17,7 @@ export const checkDisk: DeviceCheck = (subject, context) =>
   attachmentError(subject.device, context) ??
   burstError(subject.device, context) ??
   tmpfsError(subject.device, context) ??
+  mountError(subject, context) ??
   initialError(subject, context) ??
   dependentError(subject, context);
 
@@ -78,6 +80,12 @@ function tmpfsError(disk: Readonly<ConfigMap>, { instanceType }: DeviceContext):
   if (!disk.path) return 'A tmpfs disk needs the "path" property';
   const useless = NOT_FOR_TMPFS.find((option) => disk[option]);
   return useless === undefined ? undefined : `The ${quote(useless)} property cannot be used with a tmpfs disk`;
+}
+
+/** Older releases ignored such options, so a disk that has one already keeps working. */
+function mountError({ name, device, own }: Subject, context: DeviceContext): string | undefined {
+  if (context.isArriving === true || own[name] === undefined || isSame(device, context.existing?.[name])) return undefined;
+  return diskOptionsError(device, (path) => path.startsWith('/dev/') || context.isDirectory?.(path) === false);
 }
 
 const INITIAL_RULES: KeyRules = {

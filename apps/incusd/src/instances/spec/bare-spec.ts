@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { architectureOf } from '@incus/api/values/architecture.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { isTrue } from '@incus/api/values/go-text.js';
+import { isReadonlyDisk, mountWordsOf } from '@incus/api/devices/mount-options.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { IdRange } from '@incus/drivers/instance/spec/id-range.js';
 import type { CommonSpec, InitSpec, InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
@@ -18,12 +18,14 @@ export function bareSpec(instance: InstanceRecord, volumePath: string, idmap: re
     ...{ architecture: architectureOf(instance.architecture), volumePath, config: withoutFormerSearch(config), proxies: [] },
   };
   if (type === 'virtual-machine') return { ...common, type, disks: [], mounts: [], nics: [], tpms: [], usbs: [], pcis: [] };
+  const [, root] = rootDisk(instance.expandedDevices);
   return {
     ...{ ...common, type, idmap, mounts: [], nics: [], limited: [], datasets: [] },
     init: initOf(config),
     privileged: isPrivileged(config),
     rootfsPath: join(volumePath, 'rootfs'),
-    rootReadonly: isTrue(rootDisk(instance.expandedDevices)[1]['readonly']),
+    rootReadonly: isReadonlyDisk(root),
+    rootOptions: mountWordsOf(root),
   };
 }
 

@@ -6,9 +6,6 @@ import { runOk } from '../programs/process.js';
 
 export { type MountEntry, parseMountinfo };
 
-const MS_RDONLY = 1;
-const MS_REMOUNT = 32;
-const MS_BIND = 4096;
 const MNT_DETACH = 2;
 const UMOUNT_NOFOLLOW = 8;
 
@@ -67,12 +64,4 @@ export async function unmountFileSystem(path: string): Promise<void> {
 
 export async function bindMount(source: string, target: string, options: readonly string[] = []): Promise<void> {
   await runOk(['mount', '--bind', ...(options.length === 0 ? [] : ['-o', options.join(',')]), '--', source, target]);
-}
-
-/** Starts no program unless it fails; then `mount` tries again, and says what is wrong. */
-export async function bindReadOnly(source: string, target: string): Promise<void> {
-  const calls = [mounting(source, target, '', MS_BIND), mounting('', target, '', MS_REMOUNT | MS_BIND | MS_RDONLY)];
-  if (await inLaneOf(source, ...calls)) return;
-  await inLaneOf(source, unmounting(target, MNT_DETACH));
-  await bindMount(source, target, ['ro']);
 }

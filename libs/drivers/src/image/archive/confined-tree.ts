@@ -139,6 +139,14 @@ export class ConfinedTree {
     });
   }
 
+  /** Creates a directory and those on the way to it, for root with mode 0755. Leaves whatever has that path already. */
+  async makeDirectory(path: string): Promise<void> {
+    if (componentsOf(path).length === 0) return;
+    await this.at(path, { uid: 0, gid: 0, mode: 0o755 }, async (place) => {
+      if (place !== undefined && place.stats === undefined) await makeDirectory(place);
+    });
+  }
+
   /** The sorted entries of the directory, without subdirectories. */
   async fileNames(): Promise<string[]> {
     const entries = await readdir(this.root.path, { withFileTypes: true });
@@ -276,13 +284,6 @@ class Walk {
     if (found === undefined) {
       if (!this.makesDirectories) return false;
       await makeDirectory(place);
-      const made = await open(inside(place), constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
-      try {
-        // The umask may have taken something.
-        await made.chmod(0o755);
-      } finally {
-        await made.close();
-      }
     } else if (!found.isDirectory()) {
       throw invalid(`Not a directory on the way to ${path}`);
     }
@@ -296,6 +297,13 @@ async function makeDirectory(place: Place): Promise<void> {
   await mkdir(inside(place), { mode: 0o755 }).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EEXIST') throw error;
   });
+  const made = await open(inside(place), constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
+  try {
+    // The umask may have taken something.
+    await made.chmod(0o755);
+  } finally {
+    await made.close();
+  }
 }
 
 const componentsOf = (path: string): string[] => path.split('/').filter((part) => part !== '' && part !== '.');

@@ -4,8 +4,7 @@ import { CAPABILITIES } from '@incus/api/instances/oci-process.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
-import { ConfinedTree } from '../../image/archive/confined-tree.js';
-import { hostIdOf } from '../spec/id-range.js';
+import { hostIdOf, rootOf } from '../spec/id-range.js';
 import type { ApplicationSpec, ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
 import { chmod, chown, constants, copyFile, mkdir, readFile, writeFile } from '../../host/lanes/files.js';
@@ -49,7 +48,6 @@ export async function prepareApplication(
     writeFile(files.givenHostname, names.hostname),
     getsStopSignal(application) ? writeFile(files.haltSignal, String(stopSignalOf(application))) : undefined,
   ]);
-  if (spec.rootReadonly) await makeMountPoints(spec.rootfsPath, Object.values(NAME_PATHS));
   const mounts = [
     fileMount(files.init, INIT_PATH, true),
     fileMount(files.order, `${INIT_PATH}-order`, true),
@@ -59,9 +57,16 @@ export async function prepareApplication(
   return {
     ...spec,
     init: { application, environment: {} },
-    mounts: [...spec.mounts, ...mounts],
+    mounts: [...sharedMemory(spec, application, files), ...spec.mounts, ...mounts],
     config: { ...sysctlsOf(spec), ...spec.config },
   };
+}
+
+/** The container could resize a tmpfs that LXC mounts in its user namespace. Without a size, LXC does that: see `applicationLines`. */
+function sharedMemory({ idmap }: ContainerSpec, { shmBytes }: ApplicationSpec, files: ApplicationFiles): MountSpec[] {
+  if (shmBytes === undefined) return [];
+  const made = { kind: 'tmpfs', bytes: shmBytes, defaults: { ...rootOf(idmap), mode: 0o1777 }, chosen: {} } as const;
+  return [{ ...fileMount(join(files.shown, 'application.shm'), '/dev/shm', false), isFile: false, options: ['nosuid'], made }];
 }
 
 /** A disk device at the same path wins. */
@@ -173,15 +178,3 @@ const fileMount = (source: string, target: string, readonly: boolean): MountSpec
   idmapped: false,
   options: [],
 });
-
-/** LXC cannot create them on a read-only root. */
-async function makeMountPoints(rootfsPath: string, paths: readonly string[]): Promise<void> {
-  await ConfinedTree.use(rootfsPath, async (tree) => {
-    for (const path of paths) if ((await tree.stat(path)) === undefined) await tree.writeFile(path, '', { uid: 0, gid: 0, mode: 0o644 });
-  });
-  for (const name of ['dev', 'proc', 'sys']) {
-    await mkdir(join(rootfsPath, name), { mode: 0o755 }).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== 'EEXIST') throw error;
-    });
-  }
-}

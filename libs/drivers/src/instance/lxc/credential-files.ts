@@ -2,11 +2,10 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { instanceCredentials } from '@incus/api/instances/systemd-credentials.js';
 import type { Undo } from '@incus/base/undo.js';
-import { bindReadOnly, unmountFileSystem } from '../../host/disks/mount.js';
 import { rootOf } from '../spec/id-range.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
-import { constants, lstat, open, readdir, rename, rm, rmdir } from '../../host/lanes/files.js';
+import { constants, lstat, open, readdir, rename, rm } from '../../host/lanes/files.js';
 import { change, runStep } from '../../host/lanes/steps.js';
 import { ifPresent } from '../../host/files/if-present.js';
 
@@ -21,35 +20,24 @@ const NEW_FILE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL;
  */
 export class CredentialFiles {
   private readonly directory: string;
-  private readonly staged: string;
 
   /** @param devices The instance's directory below `devices`. */
   constructor(private readonly devices: string) {
     this.directory = join(devices, 'credentials');
-    this.staged = join(devices, 'credentials.mount');
   }
 
-  /**
-   * Writes the files, and calls `start` with their mount. Its source is a read-only mount of the host, which the kernel does not let
-   * an unprivileged container make writable. Otherwise its root could fill the host's disk.
-   */
-  async mountedFor(spec: ContainerSpec, start: (mount: MountSpec) => Promise<void>): Promise<void> {
+  /** Writes the files. @returns Their mount. It is read-only, or the container's root could fill the host's disk. */
+  async create(spec: ContainerSpec): Promise<MountSpec> {
     const { uid, gid } = rootOf(spec.idmap);
     await runStep(
       change.rm(this.directory, { recursive: true, force: true }),
-      change.mkdir(this.staged, { recursive: true, mode: 0o711 }),
+      change.mkdir(this.devices, { recursive: true, mode: 0o711 }),
       change.mkdir(this.directory, { mode: 0o100 }),
       change.chown(this.directory, uid, gid),
     );
     if (instanceCredentials(spec.config).length > 0) await this.write(spec, { uid, gid });
-    await bindReadOnly(this.directory, this.staged);
-    try {
-      const flags = { readonly: true, recursive: false, isFile: false, idmapped: false, options: [] };
-      await start({ device: 'credentials', source: this.staged, target: CREDENTIALS_DIRECTORY, ...flags });
-    } finally {
-      await unmountFileSystem(this.staged);
-      await rmdir(this.staged);
-    }
+    const flags = { readonly: true, recursive: false, isFile: false, idmapped: false, options: [] };
+    return { device: 'credentials', source: this.directory, target: CREDENTIALS_DIRECTORY, ...flags };
   }
 
   /** A container that an earlier release has started has no directory. It gets its credentials at its next start. */

@@ -3,24 +3,23 @@ import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import { unmountFileSystem } from '../../host/disks/mount.js';
 import { runOk } from '../../host/programs/process.js';
-import { hostIdOf, rootOf } from '../spec/id-range.js';
+import { hostIdOf } from '../spec/id-range.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { MountSpec } from '../spec/mount.js';
 import { chmod, chown, mkdir, rmdir, writeFile } from '../../host/lanes/files.js';
 
 /**
- * Calls `start` with the mounts of `oci.files`. They are on a tmpfs of the host, so secrets reach no disk, and the container cannot make
- * them writable. After a crash, `MadeSources.removeAll` cleans up.
+ * Calls `start` with the mounts of `oci.files`. They are on a tmpfs of the host, so secrets reach no disk.
+ * After a crash, `MadeSources.removeAll` cleans up.
  *
  * @param devices The instance's directory below `devices`. @throws Fault `invalid`
  */
-export async function withGivenFiles(devices: string, spec: ContainerSpec, start: (mounts: MountSpec[]) => Promise<void>): Promise<void> {
+export async function withGivenFiles<T>(devices: string, spec: ContainerSpec, start: (mounts: MountSpec[]) => Promise<T>): Promise<T> {
   const files = spec.init.application?.files ?? [];
   if (files.length === 0) return start([]);
   const directory = join(devices, 'application.files');
   await mkdir(directory, { recursive: true, mode: 0o711 });
-  // Only the container's root may pass, who mounts the files.
-  await runOk(['mount', '-t', 'tmpfs', '-o', `nosuid,nodev,mode=710,gid=${rootOf(spec.idmap).gid}`, '--', 'tmpfs', directory]);
+  await runOk(['mount', '-t', 'tmpfs', '-o', 'nosuid,nodev,mode=700', '--', 'tmpfs', directory]);
   try {
     const mounts: MountSpec[] = [];
     for (const { path, content, mode, uid, gid } of files) {
@@ -35,8 +34,7 @@ export async function withGivenFiles(devices: string, spec: ContainerSpec, start
       await chmod(source, mode);
       mounts.push({ device: path, source, target: path, readonly: true, recursive: false, isFile: true, idmapped: false, options: [] });
     }
-    await runOk(['mount', '-o', 'remount,ro', '--', directory]);
-    await start(mounts);
+    return await start(mounts);
   } finally {
     await unmountFileSystem(directory);
     await rmdir(directory);

@@ -1,29 +1,60 @@
-/** Disks with `source.create` or `shift=auto`. What they need depends on the host's directories and mounts at the time of the mount. */
-import { basename, dirname, join, relative } from 'node:path';
+/** Disks whose source is a path of the host. What they need depends on the host's directories and links at the time of the mount. */
+import { dirname, join, relative } from 'node:path';
 import { faultFrom } from '@incus/base/fault.js';
 import { withoutIdmappedMounts } from '../../host/disks/idmapped-mounts.js';
-import { mountPointsBelow } from '../../host/disks/mount.js';
 import { ifPresent } from '../../host/files/if-present.js';
-import { rootOf } from '../spec/id-range.js';
+import { type GuestDirectory, type GuestReach, resolveSource } from '../guest-links.js';
+import { type IdRange, largestRange, rootOf } from '../spec/id-range.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { Subdirectory } from '../spec/made-source.js';
 import type { MountSpec } from '../spec/mount.js';
-import { realpath, stat } from '../../host/lanes/files.js';
+import { stat } from '../../host/lanes/files.js';
 import { isLaneFault } from '../../host/lanes/lane.js';
 import { isInDev } from './device-access.js';
 import type { LxcPaths } from './lxc-start.js';
+import { type CheckedMount, optionsOf } from './mount-stage.js';
 import { openCreating } from './volume-directories.js';
 
-type Container = Pick<ContainerSpec, 'key' | 'idmap'>;
+type Container = Pick<ContainerSpec, 'idmap' | 'mounts' | 'rootfsPath'>;
 
-/** Creates a missing source. @returns The mount, with a source to stage if it needs one. @throws Fault naming the device */
-export async function withHostPath(paths: LxcPaths, container: Container, mount: MountSpec): Promise<MountSpec> {
+/** Follows the links of a source, and creates a missing one. @returns The mount to stage. @throws Fault naming the device */
+export async function withHostPath(paths: LxcPaths, container: Container, given: MountSpec): Promise<CheckedMount> {
   try {
+    const mount = await withoutLinks(container, given);
     if (mount.createsSource === true) await createSource(paths.sidecarPath, container, mount);
-    return mount.shiftsIfPossible === true ? await withTree(paths.devicesDir, container, mount) : mount;
+    return confinementOf(mount) !== undefined || isInDev(mount.source) ? { ...mount, shiftsIfPossible: false } : mount;
   } catch (error) {
-    throw faultFrom(`Failed to start device "${mount.device}"`, error);
+    throw faultFrom(`Failed to start device "${given.device}"`, error);
   }
+}
+
+async function withoutLinks(container: Container, mount: MountSpec): Promise<CheckedMount> {
+  const { made } = mount;
+  if (made === undefined) return { ...mount, source: await resolveSource(mount.source, reachOf(container)), isExact: true };
+  if (made.kind !== 'filesystem') return mount;
+  const allowed = made.within === undefined || isInDev(made.within) ? [] : [{ path: made.within, isGuest: anyUser }];
+  return { ...mount, made: { ...made, blockDevice: await resolveSource(made.blockDevice, reachOf(container, allowed)) } };
+}
+
+const anyUser = (): boolean => true;
+
+const hasHostId = (range: IdRange | undefined, id: number): boolean =>
+  range !== undefined && id >= range.hostId && id < range.hostId + range.count;
+
+/** The root of a privileged container needs no link to reach the host. */
+function reachOf({ idmap, mounts, rootfsPath }: Container, more: readonly GuestDirectory[] = []): GuestReach {
+  const isMapped = (uid: number): boolean => idmap.some((range) => range.kind !== 'gid' && hasHostId(range, uid));
+  const disks = mounts.flatMap((mount): GuestDirectory[] => {
+    const { made, source, isFile, shiftsIfPossible } = mount;
+    const options = optionsOf(mount);
+    if (isFile || options.flags.has('ro') || (made !== undefined && made.kind !== 'part')) return [];
+    const isShifted = options.idmap !== undefined || shiftsIfPossible === true;
+    return [{ path: made === undefined ? source : join(made.directory, made.path), isGuest: isShifted ? anyUser : isMapped }];
+  });
+  return {
+    directories: idmap.length === 0 ? more : [{ path: rootfsPath, isGuest: anyUser }, ...disks, ...more],
+    isOnlyGuest: (uid) => hasHostId(largestRange(idmap, 'uid'), uid),
+  };
 }
 
 /** Set in a project that restricts the paths of disks. Such a disk is never shifted. */
@@ -49,23 +80,4 @@ async function createSource(sidecarPath: string, { idmap }: Container, mount: Mo
     });
   });
   await directory.close();
-}
-
-async function withTree(devicesDir: string, { key, idmap: ranges }: Container, mount: MountSpec): Promise<MountSpec> {
-  const { recursive, readonly, isFile } = mount;
-  const confined = confinementOf(mount);
-  const real = await realpath(confined === undefined ? mount.source : join(confined.directory, confined.path));
-  const idmap = confined !== undefined || isInDev(real) ? [] : ranges;
-  // A staged mount could not propagate to the host, which a privileged container may want.
-  if (confined === undefined && idmap.length === 0 && !(recursive && readonly)) return mount;
-  const below = recursive ? await mountPointsIn(real) : [];
-  const part: Subdirectory = confined ?? { kind: 'part', directory: isFile ? dirname(real) : real, path: isFile ? basename(real) : '.' };
-  const source = join(devicesDir, key, `disk.${encodeURIComponent(mount.device)}`);
-  return { ...mount, source, made: { ...part, tree: { below, idmap, readonly } } };
-}
-
-/** Relative to the directory, parents first. */
-export async function mountPointsIn(directory: string): Promise<string[]> {
-  const points = await mountPointsBelow(directory === '/' ? '' : directory);
-  return [...new Set(points.map((point) => relative(directory, point)))].filter((path) => path !== '').sort();
 }

@@ -185,10 +185,10 @@ describe('what single settings add', () => {
 
 describe('mounts', () => {
   test.each([
-    [{}, '/src mnt/d none bind,create=dir 0 0'],
-    [{ readonly: true, idmapped: true, isFile: true }, '/src mnt/d none bind,create=file,ro,idmap=container 0 0'],
-    [{ recursive: true, options: ['rslave'] }, '/src mnt/d none rbind,create=dir,rslave 0 0'],
-    [{ source: '/a b\\c', target: '/x\ty' }, '/a\\040b\\134c x\\011y none bind,create=dir 0 0'],
+    [{}, '/src mnt/d none rbind,create=dir 0 0'],
+    [{ readonly: true, idmapped: true, isFile: true }, '/src mnt/d none rbind,create=file 0 0'],
+    [{ recursive: true, options: ['rslave', 'optional'] }, '/src mnt/d none rbind,create=dir,optional 0 0'],
+    [{ source: '/a b\\c', target: '/x\ty' }, '/a\\040b\\134c x\\011y none rbind,create=dir 0 0'],
   ])('%j', (changes, expected) => {
     expect(mountEntry({ ...mount, ...changes })).toBe(expected);
   });

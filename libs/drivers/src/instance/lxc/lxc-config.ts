@@ -1,5 +1,6 @@
 import { dirname } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
+import { parseMountOptions } from '@incus/api/devices/mount-options.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { ContainerSpec, InitSpec } from '../spec/instance-spec.js';
 import { rawRules } from '../../host/kernel/apparmor.js';
@@ -13,7 +14,7 @@ import type { CgroupSetting } from './lxc-limits.js';
 import { INIT_PATH } from './application-files.js';
 import { outputLimits } from './output-log.js';
 import { hostnameOf } from './application-names.js';
-import { needsHostSysfs, sharedNetworkLines, sharesUsers } from './shared-network.js';
+import { needsHostSysfs, sharedNetworkLines } from './shared-network.js';
 import { bpffsArguments, delegatesBpf } from './bpf-delegation.js';
 
 /** The facts about the host that the configuration depends on. They are passed in, so that rendering is pure. */
@@ -250,11 +251,11 @@ function applicationLines({ spec, files, networkCommand }: LxcConfigInput): Line
     ['lxc.init.cmd', `${INIT_PATH} init`],
     ['lxc.hook.start-host', [files.sidecarPath, 'stamps', dirname(files.consoleLogFile)].map(shellWord).join(' ')],
     ...(networkCommand === undefined ? [] : [['lxc.hook.start-host', networkCommand.map(shellWord).join(' ')] as const]),
-    ['lxc.mount.entry', `shm dev/shm tmpfs rw,nosuid,nodev,mode=1777,${shmSize(spec)}create=dir 0 0`],
+    ...(spec.init.application.shmBytes === undefined ? [SHARED_MEMORY] : []),
   ];
 }
 
-const shmSize = ({ init }: ContainerSpec): string => (init.application?.shmBytes === undefined ? '' : `size=${init.application.shmBytes},`);
+const SHARED_MEMORY: Line = ['lxc.mount.entry', 'shm dev/shm tmpfs rw,nosuid,nodev,mode=1777,create=dir 0 0'];
 
 function limitLines({ host, limits, cpuset }: LxcConfigInput): Line[] {
   const prefix = (controller: string): string =>
@@ -265,20 +266,18 @@ function limitLines({ host, limits, cpuset }: LxcConfigInput): Line[] {
 }
 
 function rootLines(spec: ContainerSpec): Line[] {
-  const options = [...(spec.rootReadonly ? ['ro'] : []), ...(spec.privileged || sharesUsers(spec) ? [] : ['idmap=container'])];
+  const options = [...(spec.rootReadonly ? ['ro'] : []), ...(spec.privileged || spec.isRootStaged === true ? [] : ['idmap=container'])];
   const lines: Line[] = [['lxc.rootfs.path', `dir:${spec.rootfsPath}`]];
   if (options.length > 0) lines.push(['lxc.rootfs.options', options.join(',')]);
   return lines;
 }
 
-/** One line of LXC's fstab syntax. */
+/** One line of LXC's fstab syntax. A staged source has its flags, its ID map and the mounts below it already. */
 export function mountEntry(mount: MountSpec): string {
   const options = [
-    mount.recursive ? 'rbind' : 'bind',
+    'rbind',
     mount.isFile ? 'create=file' : 'create=dir',
-    ...(mount.readonly ? ['ro'] : []),
-    ...mount.options,
-    ...(mount.idmapped ? ['idmap=container'] : []),
+    ...(parseMountOptions(mount.options).isOptional ? ['optional'] : []),
   ];
   return `${fstabWord(mount.source)} ${fstabWord(mount.target.replace(/^\/+/, ''))} none ${options.join(',')} 0 0`;
 }

@@ -7,11 +7,10 @@ import { requireLease } from '../lease/member-lease.js';
 import { chmod, rm, stat, writeFile } from '../../host/lanes/files.js';
 import { change, runStep, tolerating } from '../../host/lanes/steps.js';
 import { FENCE_MARKS } from '../lease/guest-marks.js';
-import { BPFFS_ERRORS, renderLxcConfig, type LxcFiles } from './lxc-config.js';
+import { BPFFS_ERRORS, renderLxcConfig, type LxcConfigInput, type LxcFiles } from './lxc-config.js';
 import { type HostFacts, lackOfInterception } from './lxc-host.js';
 import { limitsOfInit } from './confinement-record.js';
 import { interceptionPolicy, interceptionRules } from './interception.js';
-import { mountedDeviceRules } from './device-access.js';
 import { diskThrottles, throttleSettings } from './disk-throttles.js';
 import { ROOT_IS_FULL, withUnpinnedRoot } from './full-root.js';
 import { cgroupSettings } from './lxc-limits.js';
@@ -81,15 +80,18 @@ const START_WAIT_MS = 60_000;
 const TRIES_MAX = 5;
 const GROUP_TAKEN_AWAY = /No such (file or directory|device) - Failed to enter cgroup/;
 
+/** The CPUs and the devices of the host that the container may use. */
+type Grants = Required<Pick<LxcConfigInput, 'cpuset' | 'mountedDevices'>>;
+
 /**
  * Writes what a start needs and starts the container. Returns when its init process runs.
  * @throws Fault `internal` with LXC's reason. The caller cleans up.
  */
-export async function startContainer(paths: LxcPaths, facts: HostFacts, spec: ContainerSpec, cpuset: string | undefined): Promise<void> {
+export async function startContainer(paths: LxcPaths, facts: HostFacts, spec: ContainerSpec, given: Grants): Promise<void> {
   for (let tries = 1; ; tries++) {
-    let failure = await tryToStart(paths, facts, spec, cpuset);
+    let failure = await tryToStart(paths, facts, spec, given);
     if (failure?.errors.some((error) => ROOT_IS_FULL.test(error)) === true)
-      failure = await withUnpinnedRoot(paths.devicesDir, spec, (unpinned) => tryToStart(paths, facts, unpinned, cpuset));
+      failure = await withUnpinnedRoot(paths.devicesDir, spec, (unpinned) => tryToStart(paths, facts, unpinned, given));
     if (failure === undefined) return;
     const { exitCode, stderr, errors } = failure;
     if (tries < TRIES_MAX && errors.some((error) => GROUP_TAKEN_AWAY.test(error))) continue;
@@ -108,13 +110,13 @@ async function tryToStart(
   paths: LxcPaths,
   facts: HostFacts,
   spec: ContainerSpec,
-  cpuset: string | undefined,
+  { cpuset, mountedDevices }: Grants,
 ): Promise<FailedStart | undefined> {
   const files = await prepareFiles(paths, facts, spec);
   const limits = [...cgroupSettings(spec.config, facts), ...throttleSettings(new Map(), await diskThrottles(spec), facts)];
   const commands = new Map<string, readonly string[]>();
   for (const nic of spec.nics) commands.set(nic.device, await startCommands(nic));
-  const input = { spec, host: facts, files, limits, cpuset, hostCommands: commands, mountedDevices: await mountedDeviceRules(spec) };
+  const input = { spec, host: facts, files, limits, cpuset, hostCommands: commands, mountedDevices };
   const application = spec.init.application === undefined ? undefined : applicationFilesOf(paths, spec.key);
   const networkCommand =
     application === undefined || spec.sharedNetwork !== undefined ? undefined : dhcpCommand(paths.sidecarPath, application, spec);

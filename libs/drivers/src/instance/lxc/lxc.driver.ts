@@ -32,7 +32,6 @@ import type { UsageReading } from '../../host/usage/usage-counters.js';
 import type { RawConfigChecking } from '../capabilities/raw-config.js';
 import type { ConsoleSession, ExecRequest, ExecSession } from '../sessions.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
-import type { MountSpec } from '../spec/mount.js';
 import { ContainerProfiles } from './apparmor/container-profiles.js';
 import { ignoredLimits } from './ignored-limits.js';
 import { formatCpuset } from './cpu-assignment.js';
@@ -43,8 +42,6 @@ import { setOomPriority } from './oom-priority.js';
 import { OwnLxcfs } from './own-lxcfs.js';
 import { withStartAdditions } from './start-additions.js';
 import { haltSignal } from './halt-signal.js';
-import { withGivenFiles } from './given-files.js';
-import { withHostPath } from './host-paths.js';
 import { exitStatusIn, readLog } from './lxc-log.js';
 import { OutputLog } from './output-log.js';
 import { HookSocket } from './hook-socket.js';
@@ -52,10 +49,11 @@ import { delegateDatasets } from './delegated-datasets.js';
 import { diskThrottles, throttleSettings } from './disk-throttles.js';
 import { findGuest } from './lxc-guests.js';
 import { attachConsole } from './lxc-console.js';
-import { LiveDevices } from './lxc-devices.js';
+import { keepUnbindable, LiveMounts } from './live-mounts.js';
+import { LiveNics } from './live-nics.js';
+import { mountedDeviceRules } from './device-access.js';
+import { withStartMounts } from './start-mounts.js';
 import { Proxies } from '../proxies/proxies.js';
-import { mountsAtStart } from './mount-target.js';
-import { withReachableSources } from './reachable-sources.js';
 import { NicLimits } from '../nics/nic-limits.js';
 import { bindPort } from '../nics/switch-ports.js';
 import { MadeSources } from './made-sources.js';
@@ -74,13 +72,12 @@ import { access, constants, isPresent, mkdir, mkdtemp, readdir, rm, writeFile } 
 import { isLaneFault } from '../../host/lanes/lane.js';
 import { GuestMarks } from '../lease/guest-marks.js';
 import type { Helper } from './running-container.js';
-import { mappedRootOf, requireOwnerRuns, requireOwnNetwork, sharedNetworkOf } from './shared-network.js';
+import { requireOwnerRuns, requireOwnNetwork, sharedNetworkOf } from './shared-network.js';
 import { SidecarAgent } from './sidecar-agent.js';
 import { applicationFilesOf } from './application-files.js';
-import { applicationHaltSignal, applicationTargets, prepareApplication, releaseApplication } from './application-start.js';
+import { applicationHaltSignal, applicationTargets, releaseApplication } from './application-start.js';
 import { ContainerMeter } from './container-meter.js';
 import { notRunning, RunningContainers } from './running-containers.js';
-import { withMappedParents } from './nested-mounts.js';
 import { wouldDiscard } from './discarded-signals.js';
 import { isFalse } from '@incus/api/values/go-text.js';
 import { hostnameVariable } from './application-names.js';
@@ -193,25 +190,11 @@ export class LxcDriver
       await this.hostSide(spec).prepare(spec.nics);
       // Before LXC creates the interfaces: the container has its network even if the daemon dies during the start.
       for (const nic of spec.nics) await bindPort(nic);
-      const present: MountSpec[] = [];
-      for (const mount of spec.mounts) present.push(await withHostPath(this.paths, spec, mount));
-      const mounts = await withReachableSources({ ...spec, mounts: present }, this.paths.devicesDir);
-      const root = mappedRootOf({ ...spec, sharedNetwork }, this.paths);
-      const sources = root === undefined ? [...mounts] : [root, ...mounts];
-      await this.sources.makeAll(spec, sources);
-      const [{ application }, own] = [spec.init, applicationFilesOf(this.paths, spec.key)];
-      await withGivenFiles(join(this.paths.devicesDir, spec.key), spec, async (given) => {
-        const staged = { ...spec, mounts: [...mounts, ...given], sharedNetwork };
-        const prepared = application === undefined ? staged : await prepareApplication(staged, application, own, this.paths.sidecarPath);
-        const rootfsPath = root?.source ?? spec.rootfsPath;
-        const resolved = { ...prepared, rootfsPath, mounts: await mountsAtStart(spec.rootfsPath, prepared.mounts) };
-        const ordered = await withMappedParents(resolved, this.paths.devicesDir);
-        const parents = ordered.filter((mount) => !resolved.mounts.includes(mount));
-        await this.sources.makeAll(spec, parents);
-        sources.unshift(...parents);
-        await withStartAdditions(this.paths, confined, { ...resolved, mounts: ordered }, (host, complete) =>
-          startContainer(this.paths, host, complete, cpus === undefined ? undefined : formatCpuset(cpus)),
-        );
+      // Access to a device is granted by the path of its source, as it was given.
+      const grants = { cpuset: cpus === undefined ? undefined : formatCpuset(cpus), mountedDevices: await mountedDeviceRules(spec) };
+      const mounts = await withStartMounts(this.paths, { ...spec, sharedNetwork }, async (staged) => {
+        await withStartAdditions(this.paths, confined, staged, (host) => startContainer(this.paths, host, staged, grants));
+        return staged.mounts;
       });
       const record = await readRunRecord(this.paths.runDir, spec.key);
       if (record === undefined) throw new Fault('internal', 'LXC did not report the process of the instance');
@@ -221,12 +204,12 @@ export class LxcDriver
       const container = this.running.adopt(spec, record);
       await container.interception?.ensure();
       if (oomPriorityOf(spec.config) !== 0) await setOomPriority(facts.cgroups, container, oomPriorityOf(spec.config));
-      for (const mount of sources) await this.sources.mounted(mount);
+      for (const mount of mounts) await keepUnbindable(this.paths, record.init, mount);
       await this.hostSide(spec).started(spec.nics, record.init.pid);
       for (const nic of spec.nics) await this.limitsOf(spec).set(nic, undefined);
       await this.proxies.follow(spec.key, record.init, spec.proxies);
-      if (application !== undefined) {
-        const released = releaseApplication(own);
+      if (spec.init.application !== undefined) {
+        const released = releaseApplication(applicationFilesOf(this.paths, spec.key));
         container.startReported = Promise.allSettled([released]).then(() => nextTurn());
         await released;
       }
@@ -346,6 +329,10 @@ export class LxcDriver
     return ignoredLimits(config, this.host());
   }
 
+  withFormerMounts(): number[] {
+    return [...this.running.watched.values()].filter(({ hasFormerMounts }) => hasFormerMounts).map(({ id }) => id);
+  }
+
   async update(before: ContainerSpec, after: ContainerSpec): Promise<void> {
     const container = await this.running.require(after);
     const facts = this.host();
@@ -356,21 +343,13 @@ export class LxcDriver
       undo.add('restore system call interception', async () => container.interception?.allow(before.config));
       await container.interception?.allow(after.config);
       const hostSide = this.hostSide(after);
-      const devices = new LiveDevices(
-        this.paths.sidecarPath,
-        this.sources,
-        this.limitsOf(after),
-        container.record.init,
-        hostSide,
-        (mount) => withHostPath(this.paths, after, mount),
-      );
+      const devices = new LiveNics(this.limitsOf(after), container.record.init, hostSide);
       const mounts = await this.sources.withPresent(after.key, before.mounts);
       undo.add('restore access to devices', () => allowDevices(this.paths, container, after, { ...before, mounts }));
       await allowDevices(this.paths, container, { ...before, mounts }, after);
-      await this.sources.protect(after);
       const changes = mountChanges(mounts, after.mounts);
       const kept = [...after.mounts.filter((mount) => !changes.added.includes(mount)), ...applicationTargets(before.config)];
-      await devices.changeMounts(changes, kept, undo);
+      await new LiveMounts(this.paths, after, container.record.init).change(changes, kept, undo);
       const delegate = ({ datasets }: ContainerSpec): Promise<void> =>
         delegateDatasets(filesOf(this.paths, after.key).datasets, container.record.init.pid, datasets);
       undo.add('restore delegated datasets', () => delegate(before));
@@ -381,7 +360,7 @@ export class LxcDriver
         if (nics.added.length + nics.removed.length > 0) await container.dhcp?.replace(spec);
       };
       undo.add('configure the previous NICs', () => configure(before));
-      await devices.changeNics(nics, undo);
+      await devices.change(nics, undo);
       await configure(after);
       undo.add('restore proxies', () => this.proxies.follow(after.key, container.record.init, before.proxies));
       await this.proxies.follow(after.key, container.record.init, after.proxies);

@@ -32,6 +32,8 @@ export interface RunningContainer {
   readonly dhcp: DhcpClient | undefined;
   /** Resolves after the start has returned. A short command can end before that, and its end must be reported second. */
   startReported?: Promise<void>;
+  /** See `InstanceDriver.withFormerMounts`. */
+  readonly hasFormerMounts: boolean;
   /** Undefined until the first check. */
   hasOutputLog?: boolean;
   /** Set for a failed start, whose stop is not reported: the daemon never saw the container run. */

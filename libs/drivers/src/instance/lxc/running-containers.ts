@@ -16,6 +16,7 @@ import { wasFenced } from '../lease/member-lease.js';
 import type { RunningContainer } from './running-container.js';
 import { SidecarAgent } from './sidecar-agent.js';
 import { applicationFilesOf } from './application-files.js';
+import { hasStagedMounts } from './former-mounts.js';
 import { DhcpClient } from './dhcp-client.js';
 
 /** The message is that of Incus. */
@@ -43,7 +44,8 @@ export class RunningContainers {
     if (known !== undefined) return known;
     const record = await readRunRecord(this.paths.runDir, ref.key);
     if (record === undefined || !isRunning(record.monitor)) return undefined;
-    return this.adopt(ref, record);
+    const hasFormerMounts = !(await hasStagedMounts(filesOf(this.paths, ref.key).config));
+    return this.adopt(ref, record, { hasFormerMounts });
   }
 
   async require(ref: InstanceRef): Promise<RunningContainer> {
@@ -53,7 +55,7 @@ export class RunningContainers {
   }
 
   /** Starts watching a container, so that its stop is reported. */
-  adopt(ref: InstanceRef, record: RunRecord): RunningContainer {
+  adopt(ref: InstanceRef, record: RunRecord, { hasFormerMounts = false } = {}): RunningContainer {
     const recorded = cgroupsAtStart(filesOf(this.paths, ref.key).dir, record.init);
     const groups = recorded === undefined ? groupsOf(this.host().cgroups, record.init) : containerGroups(this.host().cgroups, recorded);
     const monitorGroups = groupsOf(this.host().cgroups, record.monitor);
@@ -74,6 +76,7 @@ export class RunningContainers {
       helpers: new Set(),
       interception: InterceptionSupervisor.of(filesOf(this.paths, ref.key), record, joinableGroups(groups), this.agent),
       dhcp: DhcpClient.of(this.paths.sidecarPath, applicationFilesOf(this.paths, ref.key), record.init, this.agent),
+      hasFormerMounts,
       silent: false,
       ended,
     };

@@ -1,11 +1,9 @@
 /** Containers that use the network namespace of the host or of a different container (`oci.network`). */
-import { join } from 'node:path';
 import { networkOwnerOf, sharedNetworkError } from '@incus/api/instances/oci-network.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import { isRunning, type ProcessIdentity } from '../../host/kernel/detached.js';
 import type { ContainerSpec, SharedNetwork } from '../spec/instance-spec.js';
-import type { MountSpec } from '../spec/mount.js';
 import { existsSync } from '../../host/lanes/blocking.js';
 import { readFile } from '../../host/lanes/files.js';
 import { type ApplicationFiles, applicationFilesOf, asStarted } from './application-files.js';
@@ -70,14 +68,6 @@ export function sharedNetworkLines({ sharedNetwork: shared, privileged }: Contai
 }
 
 export const sharesUsers = ({ sharedNetwork, privileged }: ContainerSpec): boolean => sharedNetwork?.kind === 'instance' && !privileged;
-
-/** LXC 6.0 maps the owners of a root file system only for a new user namespace, so it gets a mount that has the map already. */
-export function mappedRootOf(spec: ContainerSpec, { devicesDir }: Paths): MountSpec | undefined {
-  if (!sharesUsers(spec)) return undefined;
-  const made = { kind: 'part', directory: spec.rootfsPath, path: '.', tree: { below: [], idmap: spec.idmap, readonly: false } } as const;
-  const flags = { readonly: false, recursive: false, isFile: false, idmapped: false, options: [] };
-  return { device: 'root', source: join(devicesDir, spec.key, 'rootfs'), target: '/', made, ...flags };
-}
 
 /** Only the owner of a network namespace may mount sysfs, so such a container sees that of the host. */
 export const needsHostSysfs = ({ sharedNetwork, privileged }: ContainerSpec): boolean => sharedNetwork?.kind === 'host' && !privileged;

@@ -1,11 +1,11 @@
 import { describe, expect, test } from '@jest/globals';
-import { stagingOwner } from './made-sources.js';
+import { optionsOf, sidecarWords, stagingOwner } from './mount-stage.js';
 import { getsStopSignal } from './application-start.js';
 import { assignCpus } from './cpu-assignment.js';
 import { checkImageRequirements } from './image-requirements.js';
 import { configuredHaltSignal, haltSignal, haltSignalFor, signalNumber } from './halt-signal.js';
 import { mountChanges, nicChanges } from '../spec/device-changes.js';
-import { liveMountOptions } from './lxc-devices.js';
+import { idmapAtStart } from './start-mounts.js';
 import { kernelAtLeast } from './lxc-host.js';
 import { errorsIn, logLevelOf, toolErrorsIn } from './lxc-log.js';
 import { seccompProfile } from './seccomp-profile.js';
@@ -156,9 +156,10 @@ describe('device changes', () => {
     expect(nicChanges([nic], [{ ...nic }])).toEqual({ removed: [], added: [], adjusted: [] });
   });
 
-  test('options of a live mount', () => {
-    const changes = { readonly: true, recursive: true, idmapped: true, options: ['rbind', 'rw', 'rslave', 'nosuid'] };
-    expect(liveMountOptions(mount('a', '/a', changes))).toEqual(['ro', 'slave', 'nosuid', 'recursive', 'idmap']);
+  test('readonly holds whatever the options of a mount say', () => {
+    const options = optionsOf(mount('a', '/a', { readonly: true, idmapped: true, options: ['rbind', 'rw', 'rslave', 'nosuid'] }));
+    expect(options).toMatchObject({ idmap: 'container', propagation: 'slave' });
+    expect(sidecarWords(options, 'slave')).toEqual(['nosuid', 'ro', 'slave', 'recursive']);
   });
 });
 
@@ -173,4 +174,11 @@ test('a user of the host that raw.idmap puts above all other IDs does not own th
   const user = range(70_000, 70_000, 1);
   expect(stagingOwner([range(0, 1_000_000, 65_536), user])).toEqual([0, 1_000_000]);
   expect(stagingOwner([range(0, 1000, 1), range(1, 1_000_001, 65_535), user])).toEqual([1_065_535, 1_065_535]);
+});
+
+test('the ranges in raw.lxc count for the owners of staged mounts', () => {
+  const own = { kind: 'both', containerId: 0, hostId: 1_000_000, count: 65_536 } as const;
+  const added = { kind: 'gid', containerId: 70_000, hostId: 44, count: 1 };
+  expect(idmapAtStart({ idmap: [own], config: { 'raw.lxc': 'lxc.idmap = g 70000 44 1' } })).toEqual([own, added]);
+  expect(idmapAtStart({ idmap: [own], config: { 'raw.lxc': 'lxc.idmap =\nlxc.idmap = g 70000 44 1' } })).toEqual([added]);
 });

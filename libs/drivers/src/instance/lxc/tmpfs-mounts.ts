@@ -1,4 +1,5 @@
 import { basename, dirname, join } from 'node:path';
+import { fileSystemOptions } from '@incus/api/devices/mount-options.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { unmountBelow } from '../../host/disks/mount.js';
 import { runOk } from '../../host/programs/process.js';
@@ -13,11 +14,12 @@ import { overridden } from './volume-directories.js';
 const OVERLAY_OPTIONS = 'nodev,redirect_dir=nofollow,metacopy=off,index=off';
 
 /** Mounts a tmpfs or an overlay at `source`. The host owns the file system, so the container cannot change its size. */
-export async function mountTmpfs(sidecarPath: string, mount: Pick<MountSpec, 'device' | 'source' | 'target'>, tmpfs: Tmpfs): Promise<void> {
+export async function mountTmpfs(sidecarPath: string, mount: MountSpec, tmpfs: Tmpfs): Promise<void> {
   const { source } = mount;
   const { over, bytes, defaults, chosen } = tmpfs;
+  const own = fileSystemOptions('tmpfs', mount.options);
   const covered = over === undefined ? undefined : await coveredDirectory(over.rootfsPath, mount);
-  if (over === undefined || covered === undefined) return mountEmpty(source, bytes, { ...defaults, ...chosen });
+  if (over === undefined || covered === undefined) return mountEmpty(source, bytes, { ...defaults, ...chosen }, own);
   // The options of an overlay have relative paths, in which no comma or colon occurs.
   const [cwd, lowerName, upperName] = [dirname(source), `lower.${basename(source)}`, `upper.${basename(source)}`];
   const [lower, upper] = [join(cwd, lowerName), join(cwd, upperName)];
@@ -25,7 +27,7 @@ export async function mountTmpfs(sidecarPath: string, mount: Pick<MountSpec, 'de
     await mkdir(lower, { recursive: true });
     await runOk([sidecarPath, 'stage', over.rootfsPath, covered, lower]);
     if (over.idmap.length > 0) await runOk([sidecarPath, 'idmap', lower, idMapText(over.idmap, 'uid'), idMapText(over.idmap, 'gid')]);
-    await mountEmpty(upper, bytes, { uid: 0, gid: 0, mode: 0o700 });
+    await mountEmpty(upper, bytes, { uid: 0, gid: 0, mode: 0o700 }, own);
     for (const name of ['files', 'work']) await mkdir(join(upper, name));
     const { uid, gid, mode } = overridden(await stat(lower), chosen);
     await chown(join(upper, 'files'), uid, gid);
@@ -42,8 +44,8 @@ export async function mountTmpfs(sidecarPath: string, mount: Pick<MountSpec, 'de
   }
 }
 
-async function mountEmpty(path: string, bytes: number | undefined, { uid, gid, mode }: Ownership): Promise<void> {
+async function mountEmpty(path: string, bytes: number | undefined, { uid, gid, mode }: Ownership, own: readonly string[]): Promise<void> {
   await mkdir(path, { recursive: true });
   const options = ['nodev', `uid=${uid}`, `gid=${gid}`, `mode=${mode.toString(8)}`, ...(bytes === undefined ? [] : [`size=${bytes}`])];
-  await runOk(['mount', '-t', 'tmpfs', '-o', options.join(','), '--', 'tmpfs', path]);
+  await runOk(['mount', '-t', 'tmpfs', '-o', [...options, ...own].join(','), '--', 'tmpfs', path]);
 }

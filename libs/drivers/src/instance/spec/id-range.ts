@@ -26,3 +26,7 @@ export function rootOf(idmap: readonly IdRange[]): { readonly uid: number; reado
     idmap.find(({ kind, containerId }) => kind !== other && containerId === 0)?.hostId ?? 0;
   return { uid: hostId('gid'), gid: hostId('uid') };
 }
+
+/** The container's own IDs. `raw.idmap` can put a user of the host at any ID, also above all others. */
+export const largestRange = (idmap: readonly IdRange[], wanted: 'uid' | 'gid'): IdRange | undefined =>
+  idmap.filter(({ kind }) => kind === wanted || kind === 'both').sort((a, b) => b.count - a.count)[0];

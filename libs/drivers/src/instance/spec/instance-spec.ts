@@ -42,6 +42,10 @@ export interface ContainerSpec extends CommonSpec {
   readonly idmap: readonly IdRange[];
   readonly rootfsPath: string;
   readonly rootReadonly: boolean;
+  /** As `options` of a mount. */
+  readonly rootOptions?: readonly string[];
+  /** The driver sets it during a start: `rootfsPath` is a mount that has the root's flags and ID map already. */
+  readonly isRootStaged?: true;
   /** Directories, files and device nodes. The driver mounts parents first. */
   readonly mounts: readonly MountSpec[];
   readonly nics: readonly NicSpec[];
@@ -91,7 +95,7 @@ export interface ApplicationSpec {
   readonly hasTerminal?: boolean | undefined;
   readonly hasEmptyInput?: boolean;
   readonly noNewPrivileges?: boolean;
-  /** The root file system becomes read-only once its mount points and `cwd` exist. */
+  /** The root file system is read-only. A missing `cwd` is created first. */
   readonly readonlyRoot?: boolean;
   /** The size of `/dev/shm`. Undefined: the kernel's default. */
   readonly shmBytes?: number | undefined;

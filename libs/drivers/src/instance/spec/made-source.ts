@@ -18,20 +18,8 @@ export interface Subdirectory {
   readonly kind: 'part';
   readonly directory: string;
   readonly path: string;
-  readonly withMounts?: boolean;
-  /** Instead of `withMounts`. */
-  readonly tree?: MountTree;
   /** For the directories of `path` that are missing, which are then created. Only for containers. */
   readonly missing?: Ownership;
-}
-
-/** Mounts that are staged one by one. */
-export interface MountTree {
-  /** The mount points below the top, relative to it. Parents come first. */
-  readonly below: readonly string[];
-  /** For the mounts whose file systems can have it. Empty: none. */
-  readonly idmap: readonly IdRange[];
-  readonly readonly: boolean;
 }
 
 /** Owner, as the host's IDs, and permissions of a directory. */
@@ -66,11 +54,13 @@ export interface CephfsDirectory extends CephfsMount {
   readonly kind: 'cephfs';
 }
 
+/** The file system on a block device of the host. */
+export interface BlockFileSystem {
+  readonly kind: 'filesystem';
+  readonly blockDevice: string;
+  /** The directory that the project allows. Unless it is in `/dev`, no link may lead out of it. */
+  readonly within?: string;
+}
+
 /** The source of a mount that the driver creates on the host for one instance. */
-export type MadeSource =
-  | ({ readonly kind: 'node' } & DeviceNode)
-  | Subdirectory
-  | Tmpfs
-  | CephfsDirectory
-  /** The file system on a block device of the host. */
-  | { readonly kind: 'filesystem'; readonly blockDevice: string; readonly readonly: boolean };
+export type MadeSource = ({ readonly kind: 'node' } & DeviceNode) | Subdirectory | Tmpfs | CephfsDirectory | BlockFileSystem;

@@ -16,6 +16,7 @@ export interface MountSpec extends HostPathSpec {
   readonly isFile: boolean;
   /** Mount it with the container's ID map, so that the host's IDs appear as the container's. */
   readonly idmapped: boolean;
+  /** The words of `raw.mount.options` and `propagation`. */
   readonly options: readonly string[];
   /** Set when the driver has to create `source` first. */
   readonly made?: MadeSource;

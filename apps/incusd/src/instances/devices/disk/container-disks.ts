@@ -12,6 +12,7 @@ import { attachedDisks, isDiskRequired } from './disk-selectors.js';
 import type { DiskSources } from './disk-sources.js';
 import { limitsOf } from './io-limits.js';
 import { isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
+import { isReadonlyDisk, mountWordsOf } from '@incus/api/devices/mount-options.js';
 import { chosenOwnership, newDirectoryMode, rootOwnership } from './initial-ownership.js';
 import { pathOf, RenderedDisks } from './rendered-disks.js';
 
@@ -46,8 +47,9 @@ export class ContainerDisks {
   /** Delegates the ZFS volumes that the container mounts whole and writable. @returns Their datasets. */
   private async datasets(instance: InstanceRecord): Promise<string[]> {
     const datasets: string[] = [];
-    for (const { type, pool = '', source = '', readonly, attached } of Object.values(instance.expandedDevices)) {
-      if (type !== 'disk' || pool === '' || source.includes('/') || isTrue(readonly) || isFalse(attached)) continue;
+    for (const device of Object.values(instance.expandedDevices)) {
+      const { type, pool = '', source = '', attached } = device;
+      if (type !== 'disk' || pool === '' || source.includes('/') || isReadonlyDisk(device) || isFalse(attached)) continue;
       const volume = source === '' ? rootVolumeOf(instance) : ({ pool, project: instance.project, type: 'custom', name: source } as const);
       const dataset = await this.volumes.delegate(volume);
       if (dataset !== undefined) datasets.push(dataset);
@@ -63,14 +65,13 @@ export class ContainerDisks {
   ): Promise<MountSpec | undefined> {
     // Earlier versions accepted a volume without a path, which would be mounted over the root.
     if (!device['path']) throw invalid(`Failed to start device "${name}": "path" is missing. Set it, or remove the device`);
-    const readonly = isTrue(device['readonly']);
     const common = {
       device: name,
       // As in Incus, a relative path starts at the root.
       target: join('/', device['path']),
-      readonly,
+      readonly: isReadonlyDisk(device),
       recursive: isTrue(device['recursive']),
-      options: [...(device['raw.mount.options'] ?? '').split(','), device['propagation'] ?? ''].filter((option) => option !== ''),
+      options: mountWordsOf(device),
     };
     if (isTmpfsDisk(device)) return { ...common, ...this.sources.tmpfs(spec, name, device), isFile: false, idmapped: false };
     if (isCephfsDisk(device))
@@ -87,7 +88,7 @@ export class ContainerDisks {
     const isDisk = pool === '' && found?.isBlockDevice() === true;
     return {
       ...common,
-      ...(isDisk ? this.sources.filesystem(instance, name, path, readonly) : source),
+      ...(isDisk ? this.sources.filesystem(instance, name, device) : source),
       ...(createsSource && !isDisk ? { createsSource } : {}),
       ...(device['shift'] === 'auto' && !isDisk ? { shiftsIfPossible: true } : {}),
       isFile: !isDisk && found?.isDirectory() === false,

@@ -1,5 +1,7 @@
 import { join, relative } from 'node:path';
 import { invalid } from '@incus/base/fault.js';
+import { fileSystemOptions, mountWordsOf, parseMountOptions } from '@incus/api/devices/mount-options.js';
+import { isHarmlessMountOption } from '@incus/api/values/volume-guards.js';
 import { allowedDiskParent } from '@incus/api/projects/project-restrictions.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
@@ -40,6 +42,8 @@ export class DiskSources {
     if (parent === '') return undefined;
     if (parent === undefined) throw invalid(`Disk source path ${quote(source)} not allowed by project for disk ${quote(name)}`);
     if (isTrue(device['shift'])) throw invalid('The "shift" property cannot be used with a restricted source path');
+    if (parseMountOptions(mountWordsOf(device)).idmap !== undefined)
+      throw invalid('The mount option "idmap" cannot be used with a restricted source path');
     return this.part(instance, name, parent, relative(parent, source) || '.');
   }
 
@@ -75,9 +79,15 @@ export class DiskSources {
     return { source: this.pathOf(instance, name), made: { kind: 'cephfs', ...parsePlace(place), cluster, user } };
   }
 
-  /** The file system on a block device. */
-  filesystem(instance: Instance, name: string, blockDevice: string, readonly: boolean): Made<MadeSource> {
-    return { source: this.pathOf(instance, name), made: { kind: 'filesystem', blockDevice, readonly } };
+  /** The file system on a block device. @throws Fault `invalid` for a path or an option that the project does not allow */
+  filesystem(instance: Instance, name: string, device: Readonly<ConfigMap>): Made<MadeSource> {
+    const blockDevice = device['source'] ?? '';
+    const confined = this.confined(instance, name, device);
+    const harmful = fileSystemOptions('block', mountWordsOf(device)).find((option) => !isHarmlessMountOption(option));
+    if (confined !== undefined && harmful !== undefined)
+      throw invalid(`The mount option ${quote(harmful)} of disk ${quote(name)} cannot be used with a restricted source path`);
+    const within = confined === undefined ? {} : { within: confined.made.directory };
+    return { source: this.pathOf(instance, name), made: { kind: 'filesystem', blockDevice, ...within } };
   }
 
   private pathOf({ project, name }: Instance, device: string): string {

@@ -1,4 +1,5 @@
 import { invalid, publicMessageOf } from '@incus/base/fault.js';
+import { diskOptionsError } from '@incus/api/devices/mount-options.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { DiskVolumes, isVolumeDisk } from '@incus/db/repositories/admission/disk-volumes.js';
 import type { JudgedInstance } from '@incus/db/repositories/admission/judged.js';
@@ -8,8 +9,20 @@ import type { OutdatedDevice } from '../device-type.js';
 import type { HostPaths } from '../host-paths.js';
 import { attachedDisks, isDiskRequired } from './disk-selectors.js';
 
-/** The attached disks whose volume or host path is gone. The start looks at host paths later, when it renders the disks. */
+/** The disks whose volume or host path is gone, or that have an option without effect. The start looks at host paths later, when it renders the disks. */
 export function outdatedDisks(view: View, instance: JudgedInstance, paths?: HostPaths): OutdatedDevice[] {
+  return [...missingSources(view, instance, paths), ...(paths === undefined ? [] : ignoredOptions(instance, paths))];
+}
+
+/** Older releases accepted any word in `raw.mount.options`. Such a disk still starts, without that option. */
+function ignoredOptions({ expandedDevices }: JudgedInstance, paths: HostPaths): OutdatedDevice[] {
+  return Object.entries(expandedDevices).flatMap(([name, device]) => {
+    const error = device['type'] === 'disk' ? diskOptionsError(device, (path) => !paths.isDirectory(path)) : undefined;
+    return error === undefined ? [] : [{ name, reason: invalid(error), blocksStart: false }];
+  });
+}
+
+function missingSources(view: View, instance: JudgedInstance, paths?: HostPaths): OutdatedDevice[] {
   const volumes = new DiskVolumes(view);
   return attachedDisks(instance.expandedDevices).flatMap(([name, disk]): OutdatedDevice[] => {
     if (isVolumeDisk(disk))

@@ -10,11 +10,13 @@ import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { parseRawIdmap } from '@incus/api/values/raw-idmap.js';
 import type { DiskSpec } from '@incus/drivers/instance/spec/disk.js';
 import type { ShareSpec } from '@incus/drivers/instance/spec/mount.js';
+import { resolveSource } from '@incus/drivers/instance/guest-links.js';
 import { diskIn } from '@incus/drivers/disk/disk-file.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { InstanceVolumes } from '../../../storage/instance-volumes/instance-volumes.port.js';
 import { mergeRawIdmap } from '../../id-maps/id-map-merge.js';
 import { isCephfsDisk } from '@incus/api/devices/devices.js';
+import { isReadonlyDisk } from '@incus/api/devices/mount-options.js';
 import { constants, open, stat, statfs } from '@incus/drivers/host/lanes/files.js';
 import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { pathOf, RenderedDisks } from './rendered-disks.js';
@@ -48,6 +50,7 @@ export class VmDisks {
         disks.push(disk);
         continue;
       }
+      if (share === undefined && !isAttached(applied, entry)) await refuseGuestLinks(instance, entry);
       const found = share === undefined ? await this.sourceOf(instance, entry) : { share };
       if (found === undefined) continue;
       if ('share' in found) shares.push(this.rendered.note(found.share, entry, pathOf(found.share)));
@@ -59,7 +62,7 @@ export class VmDisks {
   private async rootOf({ volumePath }: VmSpec, [name, root]: DeviceEntry): Promise<DiskSpec> {
     const path = await diskIn(volumePath);
     if (path === undefined) throw invalid(`Failed to start device ${quote(name)}: The volume has no disk`);
-    const source: Source = { source: { path }, isOwn: true, kind: 'disk', readonly: isTrue(root['readonly']) };
+    const source: Source = { source: { path }, isOwn: true, kind: 'disk', readonly: isReadonlyDisk(root) };
     return this.rendered.note(await diskOf([name, { 'boot.priority': ROOT_PRIORITY, ...root }], source), [name, root], volumePath);
   }
 
@@ -70,7 +73,7 @@ export class VmDisks {
   ): Promise<Source | { readonly share: ShareSpec } | undefined> {
     const { source = '', pool = '' } = device;
     const fail = (why: string): Error => invalid(`Failed to start device ${quote(name)}: ${why}`);
-    const readonly = isTrue(device['readonly']);
+    const readonly = isReadonlyDisk(device);
     if (source === 'agent:config') return { source: { made: 'agent' }, kind: 'cdrom', readonly: true };
     if (source === 'cloud-init:config') return { source: { made: 'cloud-init' }, kind: 'cdrom', readonly: true };
     if (pool !== '') {
@@ -103,6 +106,22 @@ export class VmDisks {
   }
 }
 
+/** Whether the running VM has the source of a disk open already. */
+const isAttached = (applied: VmSpec | undefined, [name, { source }]: DeviceEntry): boolean =>
+  applied !== undefined &&
+  (applied.mounts.some((share) => share.device === name && share.source === source) ||
+    applied.disks.some((disk) => disk.device === name && 'path' in disk.source && disk.source.path === source));
+
+/** The guest's root can create links of any owner in a writable share. @throws Fault naming the device */
+async function refuseGuestLinks({ expandedDevices }: InstanceRecord, [name, { source = '' }]: DeviceEntry): Promise<void> {
+  if (!source.startsWith('/')) return;
+  const writable = attachedDisks(expandedDevices).filter(([, disk]) => disk['source']?.startsWith('/') && !isReadonlyDisk(disk));
+  const directories = writable.map(([, disk]) => ({ path: disk['source'] ?? '', isGuest: () => true }));
+  await resolveSource(source, { directories, isOnlyGuest: () => false }).catch((error: unknown) => {
+    throw faultFrom(`Failed to start device ${quote(name)}`, error);
+  });
+}
+
 /** With `raw.idmap`, shared directories show only the IDs that it maps. */
 function ownersOf({ expandedConfig }: InstanceRecord): Pick<ShareSpec, 'owners'> {
   const entries = parseRawIdmap(expandedConfig['raw.idmap'] ?? '');
@@ -133,7 +152,7 @@ function shareOf(
     device: name,
     ...from,
     target: join('/', device['path']),
-    readonly: isTrue(device['readonly']),
+    readonly: isReadonlyDisk(device),
     recursive: isTrue(device['recursive']),
     ...(bus === 'auto' ? {} : { bus }),
     ...(cache === undefined ? {} : { cache }),

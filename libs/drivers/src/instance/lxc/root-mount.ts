@@ -1,0 +1,52 @@
+import { isTrue } from '@incus/api/values/go-text.js';
+import { ConfinedTree } from '../../image/archive/confined-tree.js';
+import type { ContainerSpec } from '../spec/instance-spec.js';
+import { isBelow, type MountSpec } from '../spec/mount.js';
+import { parseRawLxc } from './lxc-config.js';
+import { sharesUsers } from './shared-network.js';
+
+/** LXC mounts file systems of its own there. */
+const KERNEL_DIRECTORIES = ['/dev', '/proc', '/sys'];
+
+const hasRawKey = ({ config }: ContainerSpec, keys: RegExp): boolean =>
+  parseRawLxc(config['raw.lxc'] ?? '').some(([key]) => keys.test(key));
+
+/**
+ * Whether something writes to the root while LXC sets the container up. Then `oci.readonly` takes effect only in our init, and the
+ * kernel cannot lock it.
+ */
+const needsWritableSetup = (spec: ContainerSpec): boolean =>
+  isTrue(spec.config['nvidia.runtime']) || hasRawKey(spec, /^lxc\.(mount\.(entry|fstab)|hook\.(pre-mount|mount|autodev|start))$/);
+
+/** The root disk as a mount to stage. @returns Undefined if `raw.lxc` says how LXC mounts the root. */
+export function rootMountOf(spec: ContainerSpec): MountSpec | undefined {
+  // LXC 6.0 maps the owners of a root file system only for a new user namespace.
+  if (hasRawKey(spec, /^lxc\.rootfs\.(path|options)$/) && !sharesUsers(spec)) return undefined;
+  return {
+    device: 'root',
+    source: spec.rootfsPath,
+    target: '/',
+    readonly: spec.rootReadonly || (spec.init.application?.readonlyRoot === true && !needsWritableSetup(spec)),
+    recursive: true,
+    isFile: false,
+    idmapped: true,
+    options: spec.rootOptions ?? [],
+  };
+}
+
+/**
+ * LXC and our init cannot create them on a read-only root. As in Docker, that includes a missing working directory.
+ * @param mounts With resolved targets.
+ */
+export async function makeMountPoints({ rootfsPath, init }: ContainerSpec, mounts: readonly MountSpec[]): Promise<void> {
+  const kernel = KERNEL_DIRECTORIES.map((target) => ({ target, isFile: false }));
+  const points = [...kernel, ...mounts.filter(({ shadowed }) => shadowed !== true)];
+  const cwd = init.application?.readonlyRoot === true ? [{ target: init.application.cwd, isFile: false }] : [];
+  await ConfinedTree.use(rootfsPath, async (tree) => {
+    for (const { target, isFile } of [...points, ...cwd]) {
+      if (points.some((other) => isBelow({ target }, other))) continue;
+      if (!isFile) await tree.makeDirectory(target);
+      else if ((await tree.stat(target)) === undefined) await tree.writeFile(target, '', { uid: 0, gid: 0, mode: 0o644 });
+    }
+  });
+}
