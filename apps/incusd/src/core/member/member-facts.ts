@@ -122,6 +122,8 @@ export interface ClosedPort {
 }
 
 export interface MemberFacts extends WorkloadFacts {
+  /** Running containers whose restrictions hold only after a restart. Absent before 0.5.0. */
+  readonly toRestart?: readonly { readonly project: string; readonly name: string }[];
   /** The member's clock when it received the request and when it answered, in milliseconds since 1970. */
   readonly clock: { readonly receivedMs: number; readonly sentMs: number };
   /** How far its system time is ahead, or behind if negative, while it distrusts that time. */

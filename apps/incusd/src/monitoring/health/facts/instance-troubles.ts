@@ -8,9 +8,10 @@ import { InstanceRuntime } from '../../../instances/core/instance-runtime.js';
 import { HealthMonitor } from '../../../instances/health-checks/health-monitor.js';
 import { wantsAutostart } from '../../../instances/startup/instance-autostart.js';
 import { type Lifecycle, LifecycleOf } from '../../../core/lifecycle.js';
-import type { InstanceTrouble, WorkloadFacts } from '../../../core/member/member-facts.js';
+import type { InstanceTrouble, MemberFacts, WorkloadFacts } from '../../../core/member/member-facts.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { StoreOf } from '../../../core/store.port.js';
+import { hasRestrictedMounts } from './former-mounts.js';
 
 /** Finds the instances of this member that should run and do not, or that are unhealthy. */
 @Injectable()
@@ -33,6 +34,12 @@ export class InstanceTroubles {
 
   unproven(): number[] {
     return this.started(this.store).filter((id) => !this.runtime.isRunning(id) || this.health.of(id)?.status === 'starting');
+  }
+
+  toRestart(): MemberFacts['toRestart'] {
+    const ids = this.runtime.allDrivers.flatMap((driver) => driver.withFormerMounts?.() ?? []);
+    const instances = this.store.readNow((view) => listInstancesByIds(view, ids));
+    return instances.filter(hasRestrictedMounts).map(({ project, name }) => ({ project, name }));
   }
 
   read(): InstanceTrouble[] {

@@ -46,6 +46,7 @@ export class OwnFacts {
     const clockJumpMs = this.trustedClock.jumpMs();
     return {
       ...workload,
+      toRestart: this.workload.toRestart(),
       disk,
       host,
       meshes,

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { clock } from '../../../core/clock.js';
 import { InstanceAclsReconciler } from '../../../instances/update/instance-acls.reconciler.js';
-import type { WorkloadFacts } from '../../../core/member/member-facts.js';
+import type { MemberFacts, WorkloadFacts } from '../../../core/member/member-facts.js';
 import { NetworksReconciler } from '../../../networks/reconcile/networks.reconciler.js';
 import { PoolsReconciler } from '../../../storage/pools/pools.reconciler.js';
 import { InstanceTroubles } from './instance-troubles.js';
@@ -19,6 +19,11 @@ export class Workload {
     @Inject(NetworksReconciler) private readonly networksReconciler: NetworksReconciler,
     @Inject(InstanceAclsReconciler) private readonly aclsReconciler: InstanceAclsReconciler,
   ) {}
+
+  /** Apart from {@link read}, because metrics do not need it. */
+  toRestart(): MemberFacts['toRestart'] {
+    return this.instances.toRestart();
+  }
 
   async read(): Promise<WorkloadFacts> {
     return {
