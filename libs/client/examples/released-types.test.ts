@@ -7,7 +7,7 @@ import { testIf } from '../../../test/fixtures/skip.js';
 
 /** Programs that compile against a released version of the library compile against this one. */
 const ROOT = join(import.meta.dirname, '../../..');
-const RELEASES = ['9dfa23c', '4a6279e4', 'fba47ad2', 'a6092055'];
+const RELEASES = ['9dfa23c', '4a6279e4', 'fba47ad2', 'a6092055', '6538bcf6'];
 const SOURCES = ['libs/client/src', 'libs/api/src', 'libs/base/src'];
 const work = mkdtempSync(join(tmpdir(), 'incus-client-types-'));
 afterAll(() => rmSync(work, { recursive: true }));

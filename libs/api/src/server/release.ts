@@ -13,6 +13,7 @@ const RELEASES: Readonly<Record<number, string>> = {
   23: '0.2.0',
   24: '0.3.0',
   25: '0.4.0',
+  26: '0.5.0',
 };
 
 /** With the value `manual`, a schema step waits for `incus cluster upgrade --finalize`. Release 0.1.0 accepts only the second key. */

@@ -23,6 +23,7 @@ import { migration as incus7Keys } from './0022-incus-7-keys.js';
 import { migration as sharedStorageAndBuckets } from './0023-shared-storage-and-buckets.js';
 import { migration as release03 } from './0024-release-0.3.js';
 import { migration as release04 } from './0025-release-0.4.js';
+import { migration as release05 } from './0026-release-0.5.js';
 import type { Migration } from './migrate.js';
 
 export const migrations: readonly Migration[] = [
@@ -51,6 +52,7 @@ export const migrations: readonly Migration[] = [
   sharedStorageAndBuckets,
   release03,
   release04,
+  release05,
 ];
 
 /** The oldest schema on which this program serves. Every query works on it, or is behind the daemon's version gate. */

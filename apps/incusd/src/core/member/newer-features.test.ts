@@ -26,7 +26,7 @@ function releaseOf(commit: string, schema: number): Release {
   return { ...(JSON.parse(readFileSync(path, 'utf8')) as Release), schema };
 }
 
-const RELEASES = [releaseOf('4a6279e4', 18), releaseOf('fba47ad2', 23), releaseOf('a6092055', 24)];
+const RELEASES = [releaseOf('4a6279e4', 18), releaseOf('fba47ad2', 23), releaseOf('a6092055', 24), releaseOf('6538bcf6', 25)];
 
 /** For a new key of a different kind of object, first make its service call `requireSettings`. */
 const ASK_THE_GATE = /^(server|cluster_group|project|instance|kernel|network_.*|storage_.*|devices\/.*)$/;

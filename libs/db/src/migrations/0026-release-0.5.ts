@@ -1,0 +1,4 @@
+import type { Migration } from './migrate.js';
+
+/** Once it is applied, every member runs release 0.5.0. */
+export const migration: Migration = { version: 26, sql: '' };
