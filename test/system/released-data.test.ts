@@ -3,6 +3,8 @@ import { chmodSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rm
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { UsageHistory } from '@incus/api/host/usage.js';
+import type { InstanceEgress } from '@incus/api/instances/egress.js';
+import type { Instance } from '@incus/api/instances/instance.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import { SERVER_KEY, UsageStore } from '../../apps/incusd/src/monitoring/usage-history/usage-store.js';
 import { TestDaemon } from '../fixtures/daemon.js';
@@ -96,6 +98,12 @@ const ok = (daemon: TestDaemon, line: string): string => daemon.ok(line.split(' 
 const errorOf = (daemon: TestDaemon, line: string): string => daemon.incus(line.split(' '), { client: 'ours' }).stderr;
 const newer = (format: string): string => `has version 2 of the format "${format}", and this release reads up to version 1`;
 
+/** After more than four days switched off, a daemon distrusts its clock. Fixtures are older than that. */
+async function launchLater(daemon: TestDaemon): Promise<void> {
+  await daemon.launch();
+  ok(daemon, 'admin accept-clock');
+}
+
 function expectFacts(daemon: TestDaemon, facts: Facts): void {
   for (const [path, before] of Object.entries(facts)) expectKept(JSON.parse(ok(daemon, `query ${path}`)), before, path);
 }
@@ -114,7 +122,7 @@ describe.each(versionsWith('formats'))('the stored formats of version %s', (vers
     const noPrune = `UPDATE backup_repositories SET config = json_set(config, '$."prune.schedule"', '@never') || '';`;
     writeFileSync(join(PLACE, 'server/database/patch.global.sql'), noPrune);
     daemon = TestDaemon.at(join(PLACE, 'server'), [], [join(ARCHIVES, 'without-kvm.sh')]);
-    await daemon.launch();
+    await launchLater(daemon);
   });
   afterEach(() => daemon.discard());
 
@@ -237,6 +245,52 @@ describe.each(versionsWith('stack'))('the stack of version %s', (version) => {
     ok(daemon, 'backup restore offsite shop-db');
     ok(daemon, `apply -f ${PLACE}/shop`);
     await expectServed('in the backup', 2);
+  });
+});
+
+describe.each(versionsWith('routes'))('the routes and restrictions of version %s', (version) => {
+  let daemon: TestDaemon;
+  let facts: Facts;
+  beforeEach(async () => {
+    facts = unpack(version, 'routes');
+    cpSync('/bin/busybox', join(PLACE, 'programs/busybox'), { dereference: true });
+    daemon = TestDaemon.at(join(PLACE, 'server'));
+    await launchLater(daemon);
+  });
+  afterEach(() => daemon.dispose());
+
+  /** @param ca The file of the only CA that the client trusts. */
+  function download(host: string, ca: string): string {
+    const options = ['--silent', '--fail', '--noproxy', '*', '--cacert', join(PLACE, ca), '--resolve', `${host}:443:127.0.0.1`];
+    return spawnSync('curl', [...options, `https://${host}/version`], { encoding: 'utf8' }).stdout;
+  }
+
+  test('each route is served with its certificate, and the egress list refuses other names', async () => {
+    expectFacts(daemon, facts);
+    ok(daemon, 'stack start site');
+    for (const [host, ca] of Object.entries({ 'site.localhost': 'routes-ca.crt', 'own.localhost': 'own.crt' }))
+      await until(() => download(host, ca) === 'image 1\n', 30_000, `the route of ${host}`);
+
+    const egress = (): InstanceEgress => JSON.parse(ok(daemon, 'query /1.0/instances/site-agent/x-egress')) as InstanceEgress;
+    const isRefused = (): boolean => {
+      expect(errorOf(daemon, 'exec site-agent -- /bin/busybox wget -qO- http://other.example/')).toContain('bad address');
+      return egress().refused.some(({ destination }) => destination === 'other.example');
+    };
+    await until(isRefused, 30_000, 'the refusal of a name');
+    expect(egress().allowed.toSorted()).toEqual(['*.mirror.example:443', 'allowed.example:443', 'allowed.example:80']);
+  });
+
+  test('the stored files match the stack, and a shorter lifetime does not move the deadline', () => {
+    expect(ok(daemon, 'stack cat site .env --revision 1')).toBe('GREETING=first\n');
+    ok(daemon, 'stack start site');
+    const before = ok(daemon, 'list -f csv -c n,p');
+    ok(daemon, 'stack up site');
+    expect(ok(daemon, 'list -f csv -c n,p')).toBe(before);
+    expect(ok(daemon, 'exec site-front -- /bin/busybox env')).toContain('GREETING=second\n');
+
+    const stored = (facts['/1.0/instances?recursion=1'] as Instance[]).find(({ name }) => name === 'job')?.config ?? {};
+    ok(daemon, 'extend job 1h');
+    expect(ok(daemon, 'config get job volatile.lifetime.deadline')).toBe(`${stored['volatile.lifetime.deadline']}\n`);
   });
 });
 
