@@ -3,4 +3,4 @@ import { testRollingUpgrade } from '../fixtures/upgrade/rolling-upgrade.js';
 
 jest.setTimeout(400_000);
 
-testRollingUpgrade('0.3.0');
+testRollingUpgrade('0.4.0');

@@ -38,7 +38,7 @@ export const PREPARATIONS = [
   { name: 'git and npm image', needs: ['container image'] },
   { name: 'emulated hosts', needs: ['container image'] },
   { name: 'real host', needs: ['test packages'], installs: ['mmdebstrap', 'e2fsprogs'] },
-  { name: 'packages of 0.3.0', needs: ['previous release', 'packaged Node'] },
+  { name: 'packages for the real host', needs: ['released daemons', 'packaged Node'] },
   { name: 'Ansible', needs: ['test packages'] },
   { name: 'benchmark packages', needs: ['test packages'], installs: ['iperf3', 'strace'] },
 ];

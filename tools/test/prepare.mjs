@@ -101,7 +101,7 @@ const STEPS = {
     make('test/installed/released.mjs');
   },
   'previous release'() {
-    make('test/fixtures/released-daemon.mjs', '0.3.0');
+    make('test/fixtures/released-daemon.mjs', '0.4.0');
   },
   'released daemons'() {
     make('test/fixtures/released-daemon.mjs');
@@ -129,7 +129,7 @@ const STEPS = {
   'real host'() {
     if (process.arch === 'x64') make('test/real-host/disk.mjs');
   },
-  'packages of 0.3.0'() {
+  'packages for the real host'() {
     make('test/real-host/released.mjs');
   },
   Ansible() {

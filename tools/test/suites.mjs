@@ -248,7 +248,7 @@ export const SUITES = [
       ['test/real-host/'],
       [...PACKAGES, ...INSTANCES, ...NETWORKS, ...daemon('stacks/apply/ stacks/ monitoring/health/ ingress/proxy/')],
     ),
-    needs: [...BUILT, 'types', 'real host', 'packaged Node', 'packages of 0.3.0'],
+    needs: [...BUILT, 'types', 'real host', 'packaged Node', 'packages for the real host'],
     cores: 'one',
   },
 
