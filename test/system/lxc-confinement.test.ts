@@ -1,9 +1,26 @@
 /** Commands are confined as their container was at its start, whatever its first process does afterwards. */
-import { beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { spawnSync } from 'node:child_process';
+import { afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { copyFileSync, existsSync, mkdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { closeProcessBroker, openProcessBroker } from '@incus/drivers/host/programs/process.js';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
-import { bed, events, groupsNamed, hostCommand, newDriver, run, specOf, start, stopOf, until, useBed, when } from '../fixtures/lxc-bed.js';
+import {
+  bed,
+  events,
+  groupsNamed,
+  hostCommand,
+  newDriver,
+  run,
+  SIDECAR,
+  specOf,
+  start,
+  stopOf,
+  until,
+  useBed,
+  when,
+} from '../fixtures/lxc-bed.js';
+import { testIf } from '../fixtures/skip.js';
 
 jest.setTimeout(60_000);
 
@@ -30,6 +47,30 @@ async function restartDriver(): Promise<void> {
   bed.driver = newDriver();
   await bed.driver.open(events);
 }
+
+let brokers = 0;
+
+/** @param denied From now on, programs start under a filter that denies this, and with a key in their session keyring. */
+async function restartBroker(denied?: 'nothing' | 'ptrace' | 'core'): Promise<void> {
+  const wrapper = join(bed.base, `broker-${++brokers}`);
+  writeFileSync(wrapper, `#!/bin/sh\nexec ${bed.base}/probe daemon ${denied} ${SIDECAR} "$@"\n`, { mode: 0o755 });
+  await bed.driver.close();
+  closeProcessBroker();
+  await openProcessBroker(denied === undefined ? SIDECAR : wrapper, `${wrapper}.socket`);
+  bed.driver = newDriver();
+  await bed.driver.open(events);
+}
+
+/** Gives a container an init that runs the script once. @returns Waits for its output. */
+function runAtBoot(name: string, script: string): () => Promise<string> {
+  const { rootfsPath } = specOf(name);
+  writeFileSync(join(rootfsPath, 'etc/inittab'), `::sysinit:/bin/sh -c '${script} >/new 2>&1; mv /new /said'\n`);
+  const said = join(rootfsPath, 'said');
+  return () => until('the output of init', () => existsSync(said) && readFileSync(said, 'utf8').trim());
+}
+
+const hasCoreScheduling =
+  spawnSync('sh', ['-c', 'grep -q 1 /sys/devices/system/cpu/smt/active && grep -q " sched_core_share_pid$" /proc/kallsyms']).status === 0;
 
 when('the confinement of containers', () => {
   useBed();
@@ -86,6 +127,48 @@ when('the confinement of containers', () => {
       expect(trusted).toMatch(/^user:/);
       expect(trusted).not.toBe(readlinkSync(`/proc/${handle.pid}/ns/user`));
     });
+  });
+
+  describe('under a daemon that has a filter and a session keyring', () => {
+    afterEach(() => restartBroker());
+
+    test('init and commands get the filter that the user asks for', async () => {
+      await restartBroker('nothing');
+      const ofInit = runAtBoot('asked', 'hostname changed');
+      const { sh } = await launch('asked', { config: DENIED });
+      expect([await ofInit(), await sh('hostname changed')]).toEqual([REFUSED, REFUSED]);
+    });
+
+    test('without ptrace, such a container is refused, and a plain one runs', async () => {
+      await restartBroker('ptrace');
+      await expect(launch('refused', { config: DENIED })).rejects.toThrow('The seccomp filter of the instance needs ptrace');
+      expect(await (await launch('plain', {})).sh('echo runs')).toBe('runs');
+    });
+
+    test('init and each command have a keyring of their own, also when root has used up its quota', async () => {
+      await restartBroker('nothing');
+      // The quota belongs to a user of the host, so other tests must not have this one.
+      const idmap = [{ kind: 'both', containerId: 0, hostId: 900_000_000 + process.pid, count: 65_536 }] as const;
+      expect(await (await launch('hoarder', { idmap })).sh('probe hoard')).toMatch(/quota/i);
+      const ofInit = runAtBoot('keys', 'probe keyring');
+      const { sh } = await launch('keys', { idmap });
+      const keyrings = [await ofInit(), await sh('probe keyring'), await sh('probe keyring')];
+      expect(new Set(keyrings).size).toBe(3);
+      for (const keyring of keyrings) expect(keyring).toMatch(/^\d+ own$/);
+    });
+
+    test('neither a container nor a command runs if its core scheduling group is refused', async () => {
+      const { sh } = await launch('earlier', {});
+      await restartBroker('core');
+      await expect(sh('true')).rejects.toThrow('join core scheduling group');
+      await expect(launch('later', {})).rejects.toThrow('Failed to run: lxc-start');
+    });
+  });
+
+  testIf(hasCoreScheduling, 'needs SMT and core scheduling')('each container has a core scheduling group, with its commands', async () => {
+    const groupsOf = async (name: string): Promise<string> => (await launch(name, {})).sh('(probe core 1; probe core 0) | uniq');
+    const [one, two] = [await groupsOf('core-1'), await groupsOf('core-2')];
+    expect([one, two]).toEqual([expect.stringMatching(/^[0-9a-f]{2,}$/), expect.not.stringContaining(one)]);
   });
 
   test('no command runs if the record is damaged', async () => {

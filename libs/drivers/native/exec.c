@@ -278,6 +278,10 @@ static void __attribute__((noreturn)) run_inside(struct order *order)
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	if (confinement_open_label(&order->confinement) < 0)
 		refuse("open security label");
+	if (leave_session_keyring() < 0)
+		refuse(KEYRING_STEP);
+	if (core_group_join((order->namespaces & CLONE_NEWPID) != 0 ? 1 : order->task.pid) < 0)
+		refuse("join core scheduling group");
 	for (char **group = order->cgroups; *group != NULL; group++) {
 		if (cgroup_join(*group, 0) < 0)
 			refuse("join cgroup");

@@ -2,7 +2,7 @@
  * hook RUN-DIR KEY start|stop|drain
  *
  * Called by LXC. "start" (lxc.hook.start-host) records which processes the instance consists of, so that a daemon can
- * find it again without asking anyone, and how it is confined.
+ * find it again without asking anyone, and how it is confined. It also gives init a core scheduling group.
  * "stop" (lxc.hook.post-stop) tells the daemon how the instance ended; where none
  * listens it ends at once. After a reboot it fails on purpose, which keeps LXC from starting the instance by itself:
  * the daemon starts it again with its current configuration, and LXC 5 would do so without the root's id map.
@@ -80,6 +80,8 @@ static int record_start(const char *run_dir, const char *key)
 	snprintf(path, sizeof(path), "%s/%s", run_dir, key);
 	if (task_open(&task, init, task_start_time(init)) < 0 || confinement_record(&task, path) < 0)
 		fail("record confinement");
+	if (core_group_create(init) < 0)
+		fail("create a core scheduling group");
 	snprintf(path, sizeof(path), "%s/%s/init", run_dir, key);
 	snprintf(temporary, sizeof(temporary), "%s.new", path);
 	fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);

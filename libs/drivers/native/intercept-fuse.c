@@ -85,6 +85,9 @@ long mount_by_fuse(struct call *call, const char *program)
 	if (child < 0)
 		return -ENOMEM;
 	if (child == 0) {
+		/* Process 1 of the caller's PID namespace belongs to the container. */
+		if (leave_session_keyring() < 0 || core_group_join(1) < 0)
+			_exit(1);
 		if (confinement_open_label(&confinement) < 0 || join_namespace(call, "net") < 0 || join_namespace(call, "ipc") < 0 ||
 		    join_namespace(call, "uts") < 0 || join_namespace(call, "cgroup") < 0 || become_caller(call, CAPABILITY(CAP_SETPCAP)) < 0)
 			_exit(1);

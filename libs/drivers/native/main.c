@@ -45,6 +45,7 @@ static const struct {
 	{ "init", command_init },
 	{ "intercept", command_intercept },
 	{ "lane", command_lane },
+	{ "launch", command_launch },
 	{ "lend", command_lend },
 	{ "log", command_log },
 	{ "mirror", command_mirror },

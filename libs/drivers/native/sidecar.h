@@ -42,6 +42,7 @@ int command_idmap(int argc, char **argv);
 int command_init(int argc, char **argv);
 int command_intercept(int argc, char **argv);
 int command_lane(int argc, char **argv);
+int command_launch(int argc, char **argv);
 int command_lend(int argc, char **argv);
 int command_log(int argc, char **argv);
 int command_monitor(int argc, char **argv);
@@ -144,6 +145,18 @@ int confinement_open_label(struct confinement *confinement);
 /* To be called inside the namespaces, as root there. Returns a word for what failed, or NULL. */
 const char *confinement_apply(const struct confinement *confinement);
 const char *confinement_seccomp(const struct confinement *confinement);
+
+/* filter-trace.c: a second process saves the filter that this one, as lxc-start, gives to the container. Or fail(). */
+void filter_trace(const char *path);
+
+/* isolate.c: these return -1 on failure, and 0 where the host lacks the feature. */
+/* Takes a new session keyring. Call it as root of the host, whose quota of keys no guest can use up. */
+int leave_session_keyring(void);
+#define KEYRING_STEP "create a session keyring (kernel.keys.maxkeys limits them)"
+/* Gives a process a new core scheduling group, which its children inherit. */
+int core_group_create(pid_t pid);
+/* Moves this thread into the group of a process. */
+int core_group_join(pid_t pid);
 
 /* sandbox.c: gives a tree to a user, its top last. It follows no link and stays in one file system. Returns -1 on failure. */
 int own_tree(const char *path, uid_t uid, gid_t gid);

@@ -35,6 +35,8 @@ export interface Libc {
   sendDatagram(path: string, text: string, descriptor?: number): number;
   /** Sends bytes over a connected unix socket and an open file with them. @returns 0, or the number of the error. */
   sendDescriptor(socket: number, message: Buffer, descriptor: number): number;
+  /** Gives all threads of a process one new core scheduling group. @returns 0, or the number of the error. */
+  createCoreGroup(pid: number): number;
   /** Ends this process at once. `process.exit` waits for the threads of the pool, also for one that waits for a silent disk. */
   exitNow(status: number): void;
   /** Gives a file blocks up to a length without writing them, in a thread of its own. @returns Whether it worked. */
@@ -61,6 +63,7 @@ const POLLPRI = 2;
 const ENXIO = 6;
 /** The same on all architectures. glibc has functions for them only since 2.36. */
 const [SYS_PIDFD_OPEN, SYS_PIDFD_GETFD] = [434, 438];
+const [PR_SCHED_CORE, PR_SCHED_CORE_CREATE, PR_SCHED_CORE_SCOPE_THREAD_GROUP] = [62, 1, 1];
 const FALLOC_FL_KEEP_SIZE = 1;
 const FALLOC_FL_PUNCH_HOLE = 2;
 
@@ -86,6 +89,7 @@ export function libc(): Libc {
     ...{ control: 'uint8_t *', controlLength: 'size_t', flags: 'int' },
   });
   const sendmsg = self.func('sendmsg', 'long', ['int', koffi.pointer(header), 'int']);
+  const prctl = self.func('prctl', 'int', ['int', 'long', 'long', 'long', 'long']);
   const exitNow = self.func('_exit', 'void', ['int']);
   const poll = self.func('poll', 'int', ['int32_t *', 'unsigned long', 'int']);
   const allocate = self.func('fallocate', 'int', ['int', 'int', 'int64_t', 'int64_t']);
@@ -96,6 +100,8 @@ export function libc(): Libc {
     punchHole: (fd, at, bytes) => inThread(allocate, fd, FALLOC_FL_KEEP_SIZE | FALLOC_FL_PUNCH_HOLE, at, bytes),
     allocateAhead: (fd, length, bytes) => allocate(fd, FALLOC_FL_KEEP_SIZE, length, bytes) === 0,
     hasEvent: (fd) => poll(Int32Array.of(fd, endianness() === 'LE' ? POLLPRI : POLLPRI << 16), 1, 0) !== 0,
+    createCoreGroup: (pid) =>
+      prctl(PR_SCHED_CORE, PR_SCHED_CORE_CREATE, pid, PR_SCHED_CORE_SCOPE_THREAD_GROUP, 0) === 0 ? 0 : koffi.errno(),
     exitNow: (status) => void exitNow(status),
     getsockopt: (fd, level, name, value) => (getsockopt(fd, level, name, value, [value.length]) === 0 ? 0 : koffi.errno()),
     setsockopt: (fd, level, name, value) => (setsockopt(fd, level, name, value, value.length) === 0 ? 0 : koffi.errno()),

@@ -12,6 +12,7 @@ import type { MountSpec } from '../spec/mount.js';
 import type { CgroupLayout } from '../../host/kernel/cgroup.js';
 import type { CgroupSetting } from './lxc-limits.js';
 import { INIT_PATH } from './application-files.js';
+import { asksForFilter } from './seccomp-profile.js';
 import { outputLimits } from './output-log.js';
 import { hostnameOf } from './application-names.js';
 import { needsHostSysfs, sharedNetworkLines } from './shared-network.js';
@@ -215,6 +216,8 @@ function securityLines(spec: ContainerSpec, host: LxcHost, files: LxcFiles): Lin
     lines.push(['lxc.apparmor.profile', 'unconfined']);
   }
   if (files.seccompProfile !== undefined) lines.push(['lxc.seccomp.profile', files.seccompProfile]);
+  // Otherwise LXC skips the filter, in silence, if the daemon has one.
+  if (asksForFilter(spec.config)) lines.push(['lxc.seccomp.allow_nesting', '1']);
   for (const [key, value] of sortedWithPrefix(spec.config, 'linux.sysctl.')) lines.push([`lxc.sysctl.${key}`, value]);
   for (const [key, value] of sortedWithPrefix(spec.config, 'limits.kernel.')) lines.push([`lxc.prlimit.${key}`, value]);
   return lines;

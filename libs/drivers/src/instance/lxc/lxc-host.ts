@@ -79,7 +79,7 @@ export function kernelAtLeast(kernelRelease: string, major: number, minor: numbe
 /** Why system calls cannot be intercepted here. As in Incus, containers then start without it: an outer container may intercept them. */
 export function lackOfInterception(): string | undefined {
   if (!/^\s*0\s+0\s+4294967295$/m.test(readFileSync('/proc/self/uid_map', 'utf8'))) return 'incusd runs in an unprivileged container';
-  // LXC installs no filter below an existing one.
+  // That filter may have a listener, and the kernel allows a process only one.
   if (!/^Seccomp:\s+0$/m.test(readFileSync('/proc/self/status', 'utf8'))) return 'incusd runs under a seccomp filter';
   return undefined;
 }

@@ -16,7 +16,7 @@ import { ROOT_IS_FULL, withUnpinnedRoot } from './full-root.js';
 import { cgroupSettings } from './lxc-limits.js';
 import { errorsIn, logLevelOf, readLog, toolErrorsIn } from './lxc-log.js';
 import { OutputLog, outputLimits } from './output-log.js';
-import { seccompProfile } from './seccomp-profile.js';
+import { asksForFilter, seccompProfile } from './seccomp-profile.js';
 import { applicationFilesOf } from './application-files.js';
 import { dhcpCommand, dhcpComplaint, saveDhcpCommand } from './application-network.js';
 
@@ -126,11 +126,12 @@ async function tryToStart(
   // Not in the configuration: with `lxc.log.file` there, the tool of LXC 6.0.4 leaves the log empty.
   const log = ['--logfile', files.logFile, '--logpriority', logLevelOf(spec.config, application !== undefined)];
   const tool = ['lxc-start', '--daemon', '-P', paths.lxcPath, '-n', spec.key, '-f', files.config, ...log] as const;
+  const launch = [paths.sidecarPath, 'launch', asksForFilter(spec.config) ? files.filterCache : '-'] as const;
   const env = { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin' };
   // Last, because a slow disk may have held the steps above for longer than the lease lasts.
   if (spec.leaseEpoch !== undefined) requireLease(paths.runDir, spec.leaseEpoch);
   // An abort does not kill the tool: its forked children would still start the container.
-  const { exitCode, stderr } = await run([...tool], { env, timeoutMs: START_WAIT_MS });
+  const { exitCode, stderr } = await run([...launch, ...tool], { env, timeoutMs: START_WAIT_MS });
   if (exitCode === 0) return undefined;
   // What goes wrong before there is a log is only on stderr.
   await writeFile(files.startLog, stderr, { mode: 0o640 });

@@ -1,4 +1,4 @@
-import { isTrue } from '@incus/api/values/go-text.js';
+import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import type { SyscallRule } from './interception.js';
 
 type Config = Readonly<Record<string, string>>;
@@ -16,6 +16,13 @@ const COMPAT_CALLS = [
 const X32_CALLS = ['stub_x32_rt_sigreturn', 'stub_x32_execve', 'stub_x32_execveat'];
 
 const ENOSYS = 38;
+
+const POLICY_KEY = /^(raw\.seccomp|security\.syscalls\.(allow|whitelist|(deny|blacklist)(_compat|_default)?))$/;
+
+/** Whether the user has asked for a filter. Without that, a daemon that runs under a filter itself adds none. */
+export const asksForFilter = (config: Config): boolean =>
+  Object.entries(config).some(([key, value]) => POLICY_KEY.test(key) && value !== '' && !isFalse(value)) ||
+  /^[\t ]*lxc\.seccomp\.profile[\t ]*=[\t ]*\S/im.test(config['raw.lxc'] ?? '');
 
 /**
  * The seccomp policy of a container in LXC's format (version 2), or undefined if it has none.
@@ -40,10 +47,11 @@ export function seccompProfile(
   const denied = config['security.syscalls.deny'] || config['security.syscalls.blacklist'] || '';
   const deniedCalls = new Set(denied.split('\n').map((line) => line.trim().split(/\s/)[0]));
   lines.push(...intercepted.filter(([call]) => !deniedCalls.has(call)).map((rule) => rule.join(' ')));
+  // Before the section of one architecture, or a 32-bit program would get around the list.
+  if (denied) lines.push(denied.trimEnd());
   if (isTrue(config['security.syscalls.deny_compat'] ?? config['security.syscalls.blacklist_compat'])) {
     lines.push(`[${architecture}]`, ...[...COMPAT_CALLS, ...X32_CALLS].map((name) => `${name} errno ${ENOSYS}`));
   }
-  if (denied) lines.push(denied.trimEnd());
   return lines.length === 0 ? undefined : `2\ndenylist\n[all]\n${lines.join('\n')}\n`;
 }
 

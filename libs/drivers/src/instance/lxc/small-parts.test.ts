@@ -132,6 +132,11 @@ describe('seccomp policy', () => {
   test('system calls of foreign ABIs can be denied', () => {
     expect(seccompProfile({ 'security.syscalls.deny_compat': 'true' }, 'x86_64')).toContain('[x86_64]\ncompat_sys_rt_sigaction errno 38\n');
   });
+
+  test('the deny list is for all architectures, also with deny_compat', () => {
+    const config = { 'security.syscalls.deny_compat': 'true', 'security.syscalls.deny': 'sethostname errno 13' };
+    expect(seccompProfile(config, 'x86_64')).toContain('sethostname errno 13\n[x86_64]\n');
+  });
 });
 
 describe('device changes', () => {

@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import type { Socket } from 'node:net';
 import { conflict, Fault } from '@incus/base/fault.js';
 import { isPresent } from '../../../host/files/if-present.js';
+import { giveCoreGroup } from '../../../host/kernel/core-scheduling.js';
 import { oomPriorityOf, writeOomScore } from '../../../host/programs/oom-score.js';
 import { descriptorOf } from '../../../host/sockets/peer-credentials.js';
 import { AGENT_TEMPLATES } from '../../../image/template/templates.js';
@@ -63,6 +64,7 @@ export async function launch(
     const { process, argv, failure, agent } = await startQemu(runtime, spec, parts, saved?.isArriving);
     const vm = await runtime.vms.started(spec, process);
     if (vm === undefined) throw await failure();
+    giveCoreGroup(process.pid);
     if (saved === undefined) vm.isNew();
     // The agent applies templates at every boot, and reboots after those of cloud-init.
     vm.needsNewProcess = saved !== undefined || (await isPresent(join(spec.volumePath, AGENT_TEMPLATES)));
