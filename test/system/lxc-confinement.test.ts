@@ -4,12 +4,14 @@ import { afterEach, beforeAll, describe, expect, jest, test } from '@jest/global
 import { copyFileSync, existsSync, mkdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { closeProcessBroker, openProcessBroker } from '@incus/drivers/host/programs/process.js';
+import { MemberLease } from '@incus/drivers/instance/lease/member-lease.js';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import {
   bed,
   events,
   groupsNamed,
   hostCommand,
+  monitorOf,
   newDriver,
   run,
   SIDECAR,
@@ -20,7 +22,7 @@ import {
   useBed,
   when,
 } from '../fixtures/lxc-bed.js';
-import { testIf } from '../fixtures/skip.js';
+import { describeIf, testIf } from '../fixtures/skip.js';
 
 jest.setTimeout(60_000);
 
@@ -68,6 +70,12 @@ function runAtBoot(name: string, script: string): () => Promise<string> {
   const said = join(rootfsPath, 'said');
   return () => until('the output of init', () => existsSync(said) && readFileSync(said, 'utf8').trim());
 }
+
+/** Its path on the host is longer than PATH_MAX. */
+const FREEZE_DEEP_CGROUP = `mkdir /f; mount -t cgroup -o freezer none /f; cd /f; name=$(printf %0200d 0)
+  for i in $(seq 40); do mkdir $name; cd -P $name 2>/dev/null; done
+  sleep 999 >/dev/null 2>&1 & echo $! >cgroup.procs; echo FROZEN >freezer.state
+  until grep -q FROZEN freezer.state; do :; done; echo frozen`;
 
 const hasCoreScheduling =
   spawnSync('sh', ['-c', 'grep -q 1 /sys/devices/system/cpu/smt/active && grep -q " sched_core_share_pid$" /proc/kallsyms']).status === 0;
@@ -169,6 +177,41 @@ when('the confinement of containers', () => {
     const groupsOf = async (name: string): Promise<string> => (await launch(name, {})).sh('(probe core 1; probe core 0) | uniq');
     const [one, two] = [await groupsOf('core-1'), await groupsOf('core-2')];
     expect([one, two]).toEqual([expect.stringMatching(/^[0-9a-f]{2,}$/), expect.not.stringContaining(one)]);
+  });
+
+  describeIf(existsSync('/sys/fs/cgroup/freezer/tasks'), 'needs cgroup 1')('a container that has frozen a cgroup of its own', () => {
+    const launchFrozen = async (name: string, changes: Partial<ContainerSpec> = {}) => {
+      const launched = await launch(name, changes);
+      expect(await launched.sh(FREEZE_DEEP_CGROUP)).toBe('frozen');
+      return launched;
+    };
+
+    test('ends with a forced stop', async () => {
+      const { spec } = await launchFrozen('stopped');
+      await bed.driver.kill(spec);
+      expect([await stopOf(spec), groupsNamed(spec.key)]).toEqual(['stop', []]);
+    });
+
+    test('ends with its monitor', async () => {
+      const { spec, handle } = await launchFrozen('orphaned');
+      process.kill(monitorOf(handle.pid), 'SIGKILL');
+      expect(await stopOf(spec)).toBe('stop');
+      // The daemon leaves cgroups whose paths are too long. Only empty ones can be removed.
+      for (const group of groupsNamed(spec.key)) hostCommand('find', group, '-depth', '-type', 'd', '-delete');
+    });
+
+    test('is killed by the fence', async () => {
+      const lease = new MemberLease(join(bed.base, 'run'), SIDECAR);
+      try {
+        lease.extend(process.hrtime.bigint() + 60_000_000_000n, 'e1');
+        await lease.guard();
+        const { spec } = await launchFrozen('fenced', { leaseEpoch: 'e1' });
+        lease.extend(process.hrtime.bigint(), 'e1');
+        expect(await stopOf(spec)).toBe('fenced');
+      } finally {
+        lease.end();
+      }
+    });
   });
 
   test('no command runs if the record is damaged', async () => {

@@ -1,9 +1,6 @@
 /* Freezes, thaws and kills a guest. None of these calls waits for it. */
 #define _GNU_SOURCE
-#include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
-#include <libgen.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -11,9 +8,6 @@
 #include <unistd.h>
 
 #include "fence.h"
-
-/* A guest can nest cgroups without a limit. */
-#define DEPTH_MAX 32
 
 struct freezer {
 	char path[PATH_MAX];
@@ -55,22 +49,10 @@ static bool freezer_find(struct freezer *freezer, const struct guest *guest)
 		if ((payload = strstr(group, "/lxc.payload.")) != NULL)
 			payload[1 + strcspn(payload + 1, "/")] = '\0';
 		freezer->is_whole_container = payload != NULL;
-		snprintf(freezer->path, sizeof(freezer->path),
-			 freezer->is_v1 ? "/sys/fs/cgroup/freezer%s/freezer.state" : "/sys/fs/cgroup%s/cgroup.freeze", group);
+		snprintf(freezer->path, sizeof(freezer->path), "/sys/fs/cgroup%s%s", freezer->is_v1 ? "/freezer" : "", group);
 		return true;
 	}
 	return false;
-}
-
-static bool freezer_set(const struct freezer *freezer, bool is_frozen)
-{
-	const char *state = freezer->is_v1 ? (is_frozen ? "FROZEN" : "THAWED") : (is_frozen ? "1" : "0");
-	int fd = open(freezer->path, O_WRONLY | O_CLOEXEC);
-	bool is_set = fd >= 0 && write_all(fd, state, strlen(state)) >= 0;
-
-	if (fd >= 0)
-		close(fd);
-	return is_set;
 }
 
 static bool send_signal(const struct guest *guest, int number)
@@ -85,30 +67,7 @@ bool guest_set_frozen(const struct guest *guest, bool is_frozen)
 
 	if (!guest->is_container)
 		return send_signal(guest, is_frozen ? SIGSTOP : SIGCONT);
-	return freezer_find(&freezer, guest) && freezer.is_whole_container && freezer_set(&freezer, is_frozen);
-}
-
-/* Kills the processes of a frozen cgroup and of those below it, and closes `group`. */
-static void kill_tree(int group, int depth)
-{
-	FILE *procs = fdopen(openat(group, "cgroup.procs", O_RDONLY | O_CLOEXEC), "r");
-	DIR *dir = fdopendir(group);
-	struct dirent *entry;
-	int pid;
-
-	while (procs != NULL && fscanf(procs, "%d", &pid) == 1) {
-		if (pid > 0)
-			kill(pid, SIGKILL);
-	}
-	if (procs != NULL)
-		fclose(procs);
-	if (dir == NULL)
-		return;
-	while (depth < DEPTH_MAX && (entry = readdir(dir)) != NULL) {
-		if (entry->d_type == DT_DIR && strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-			kill_tree(openat(group, entry->d_name, O_RDONLY | O_DIRECTORY | O_CLOEXEC), depth + 1);
-	}
-	closedir(dir);
+	return freezer_find(&freezer, guest) && freezer.is_whole_container && freezer_set(freezer.path, freezer.is_v1, is_frozen) == 0;
 }
 
 /* The kernel ends all processes of a container with its first, but the others run until that one has ended. */
@@ -120,9 +79,11 @@ void guest_kill(const struct guest *guest)
 
 	if (!send_signal(guest, SIGKILL))
 		complain("fence: kill %s: %s", guest->key, strerror(errno));
-	if (has_freezer && freezer.is_whole_container && freezer_set(&freezer, true))
-		kill_tree(open(dirname(strdupa(freezer.path)), O_RDONLY | O_DIRECTORY | O_CLOEXEC), 0);
-	/* cgroup v1 delivers even SIGKILL only to thawed processes. On cgroup v2, helpers in the container's group would stay frozen. */
-	if (has_freezer)
-		freezer_set(&freezer, false);
+	if (!has_freezer)
+		return;
+	/* cgroup v1 delivers even SIGKILL only to thawed processes. */
+	if (!freezer.is_whole_container)
+		freezer_set(freezer.path, freezer.is_v1, false);
+	else if (freezer_kill(freezer.path, freezer.is_v1) < 0 && errno != ENOENT && errno != ENODEV)
+		complain("fence: kill the processes of %s: %s", guest->key, strerror(errno));
 }

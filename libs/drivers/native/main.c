@@ -56,6 +56,7 @@ static const struct {
 	{ "port", command_port },
 	{ "probe", command_probe },
 	{ "proxy", command_proxy },
+	{ "reap", command_reap },
 	{ "relay", command_relay },
 	{ "sandbox", command_sandbox },
 	{ "shift", command_shift },

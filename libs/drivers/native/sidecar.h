@@ -52,6 +52,7 @@ int command_output(int argc, char **argv);
 int command_port(int argc, char **argv);
 int command_probe(int argc, char **argv);
 int command_proxy(int argc, char **argv);
+int command_reap(int argc, char **argv);
 int command_relay(int argc, char **argv);
 int command_sandbox(int argc, char **argv);
 int command_shift(int argc, char **argv);
@@ -157,6 +158,11 @@ int leave_session_keyring(void);
 int core_group_create(pid_t pid);
 /* Moves this thread into the group of a process. */
 int core_group_join(pid_t pid);
+
+/* freezer.c: `dir` is a container's cgroup in the hierarchy of the freezer. These return -1 on failure. */
+int freezer_set(const char *dir, bool is_v1, bool is_frozen);
+/* Kills all processes at and below it while they are frozen, and thaws them so that they can end. */
+int freezer_kill(const char *dir, bool is_v1);
 
 /* sandbox.c: gives a tree to a user, its top last. It follows no link and stays in one file system. Returns -1 on failure. */
 int own_tree(const char *path, uid_t uid, gid_t gid);

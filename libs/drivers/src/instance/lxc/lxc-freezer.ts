@@ -1,7 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { readGroup, writeGroup } from '../../host/kernel/cgroup.js';
-import { signalProcess } from '../../host/kernel/detached.js';
+import { isRunning, signalProcess } from '../../host/kernel/detached.js';
+import { runOk } from '../../host/programs/process.js';
 import { ignoreGone } from './lxc-cgroups.js';
 import type { HostFacts } from './lxc-host.js';
 import type { RunningContainer } from './running-container.js';
@@ -9,6 +10,9 @@ import type { RunningContainer } from './running-container.js';
 /** Time for the freezer to reach every process, in milliseconds. */
 const FREEZE_WAIT_MS = 10_000;
 const FREEZE_POLL_MS = 2;
+/** Time for a killed container's processes to go and its monitor to clean up, in milliseconds. Usually under 30. */
+export const KILL_WAIT_MS = 30_000;
+const REAP_PAUSE_MS = 200;
 
 export async function isFrozen(cgroups: HostFacts['cgroups'], container: RunningContainer): Promise<boolean> {
   const legacy = container.groups.legacy.get('freezer');
@@ -33,10 +37,20 @@ export async function setFrozen(cgroups: HostFacts['cgroups'], container: Runnin
   }
 }
 
-export async function killInit(container: RunningContainer): Promise<void> {
+export async function killInit(sidecarPath: string, container: RunningContainer): Promise<void> {
   signalProcess(container.record.init, 'SIGKILL');
   // cgroup 1 delivers even SIGKILL only to thawed processes. On cgroup 2, our helpers in the container's group would stay frozen.
   const [freezer, { unified }] = [container.groups.legacy.get('freezer'), container.groups];
   if (freezer !== undefined) await writeGroup(freezer, 'freezer.state', 'THAWED').catch(ignoreGone);
   else if (unified !== undefined) await writeGroup(unified, 'cgroup.freeze', '0').catch(ignoreGone);
+  // Any other cgroup is the host's own.
+  if (freezer !== undefined && /\/lxc\.payload\.[^/]+$/.test(freezer)) await reapFrozen(sidecarPath, container, freezer);
+}
+
+/** The guest may have frozen cgroups of its own, and can freeze more until its last process is killed. */
+async function reapFrozen(sidecarPath: string, { record, ended }: RunningContainer, freezer: string): Promise<void> {
+  for (const deadline = Date.now() + KILL_WAIT_MS; Date.now() < deadline && isRunning(record.init); ) {
+    await Promise.race([ended, pause(REAP_PAUSE_MS)]);
+    if (isRunning(record.init)) await runOk([sidecarPath, 'reap', freezer]);
+  }
 }

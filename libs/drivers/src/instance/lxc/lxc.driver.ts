@@ -37,7 +37,7 @@ import { ignoredLimits } from './ignored-limits.js';
 import { formatCpuset } from './cpu-assignment.js';
 import { CredentialFiles } from './credential-files.js';
 import { allowDevices, ignoreGone, removeGroups, writeLimits } from './lxc-cgroups.js';
-import { isFrozen, killInit, setFrozen } from './lxc-freezer.js';
+import { isFrozen, KILL_WAIT_MS, killInit, setFrozen } from './lxc-freezer.js';
 import { setOomPriority } from './oom-priority.js';
 import { OwnLxcfs } from './own-lxcfs.js';
 import { withStartAdditions } from './start-additions.js';
@@ -85,9 +85,6 @@ import { makeRoomFor } from '../lease/member-files.js';
 import { startThawGuard } from '../lease/thaw-guard.js';
 import { InitExits } from './init-exits.js';
 import { wasFenced } from '../lease/member-lease.js';
-
-/** Time for a killed container's processes to go and its monitor to clean up, in milliseconds. Usually under 30. */
-const KILL_WAIT_MS = 30_000;
 
 /**
  * Runs containers with the command-line tools of the distribution's LXC.
@@ -260,9 +257,9 @@ export class LxcDriver
     // A fork bomb must not outrun the kill.
     if (pids !== undefined) await writeGroup(pids, 'pids.max', '0').catch(ignoreGone);
     const marks = new GuestMarks(this.paths.runDir, spec.key);
-    // The fence kills every process before it thaws them.
-    await (marks.isHeldByFence ? marks.condemn() : killInit(container));
     const timeout = new Promise<'late'>((resolve) => setTimeout(() => resolve('late'), KILL_WAIT_MS).unref());
+    // The fence kills every process before it thaws them.
+    await (marks.isHeldByFence ? marks.condemn() : killInit(this.paths.sidecarPath, container));
     if ((await Promise.race([container.ended, timeout])) === 'late') throw new Fault('internal', 'The instance did not end in time');
   }
 
@@ -481,7 +478,7 @@ export class LxcDriver
       await run(['lxc-stop', '-P', this.paths.lxcPath, '-n', spec.key, '--kill', '--nolock'], { timeoutMs: KILL_WAIT_MS });
     } else {
       container.silent = true;
-      await killInit(container);
+      await killInit(this.paths.sidecarPath, container);
       await container.ended;
     }
     await removeGroups(this.host().cgroups, spec.key);

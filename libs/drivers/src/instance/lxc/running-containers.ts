@@ -1,12 +1,13 @@
 import { Fault } from '@incus/base/fault.js';
 import { containerGroups, controllerDir, joinableGroups, removeGroup, writeGroup } from '../../host/kernel/cgroup.js';
-import { isRunning, signalProcess } from '../../host/kernel/detached.js';
+import { isRunning } from '../../host/kernel/detached.js';
 import { cpusOfNodes } from '../../host/resources/numa-nodes.js';
 import type { DriverEvents, InstanceRef, StopTarget } from '../driver.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import { cgroupsAtStart } from './confinement-record.js';
 import { assignCpus, formatCpuset } from './cpu-assignment.js';
 import { allDirs, givenCpus, groupsOf } from './lxc-cgroups.js';
+import { killInit } from './lxc-freezer.js';
 import { namespaceOf } from './lxc-guests.js';
 import { InterceptionSupervisor } from './interception-supervisor.js';
 import type { HostFacts } from './lxc-host.js';
@@ -103,9 +104,11 @@ export class RunningContainers {
   }
 
   /** Cleans up after a monitor that was killed, or whose start failed. After a normal stop there is nothing to do. */
-  private async cleanUpAfterMonitor({ record, groups, monitorGroups, target, interception }: RunningContainer): Promise<void> {
+  private async cleanUpAfterMonitor(container: RunningContainer): Promise<void> {
+    const { record, groups, monitorGroups, target, interception } = container;
     if (target === undefined) {
-      signalProcess(record.init, 'SIGKILL');
+      // Nothing awaits this method. If the thaw fails, the container stays known, and a forced stop reports the error.
+      if (isRunning(record.init)) await Promise.allSettled([killInit(this.paths.sidecarPath, container)]);
       await new Promise<void>((resolve) => this.agent.watch(record.init, resolve));
     }
     await interception?.ended();
