@@ -22,6 +22,7 @@ import { refuseWitness } from '../cluster/witnesses.js';
 import { requireReplicationAllowed } from './replication-rules.js';
 import type { BucketRecord } from '../storage/storage-bucket-rows.js';
 import { requireRoutesAllowed } from './route-claims.js';
+import { requireSubnetShares } from './subnet-shares.js';
 import { requireEgressEnforceable } from './egress-rules.js';
 import { hasEgressLists } from '../networks/egress.repository.js';
 
@@ -38,6 +39,7 @@ export function requireInstanceAllowed(view: View, { before, after }: Change<Jud
     instances: [{ before: known, after }],
     exportBytes: known === undefined && before?.id !== undefined ? instanceBackups.bytesOf(view, 'id', before.id) : 0,
   });
+  requireSubnetShares(view, after.project, [{ before: known, after }]);
 }
 
 /** @throws Fault `invalid`, or `not-found` for a missing custom volume or network */
@@ -65,6 +67,7 @@ export function admitProfile(view: View, project: string, profile: Change<Counte
   for (const name of projects) {
     const instances = users.filter(({ after }) => after.project === name);
     requireProjectRules(view, name, attempted, { instances, profile: name === project ? profile : undefined });
+    requireSubnetShares(view, name, instances);
   }
   refuseClosedNetworks(view, project, profile.before?.devices, profile.after.devices);
   for (const { before, after } of users) refuseClosedNetworks(view, after.project, before?.expandedDevices, after.expandedDevices);
