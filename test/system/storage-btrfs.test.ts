@@ -92,6 +92,24 @@ onBtrfs('containers on btrfs', () => {
     daemon.ok(['storage', 'volume', 'delete', 'p1', 'v1']);
   });
 
+  test("the manual's filter keeps a container from creating subvolumes, which its size would not count", () => {
+    const manual = readFileSync(join(import.meta.dirname, '../../docs/storage/storage.md'), 'utf8');
+    const filter = execFileSync('sh', ['-c', /security\.syscalls\.deny="\$\((.*)\)"/.exec(manual)?.[1] ?? ''], { encoding: 'utf8' });
+    const tools = join(daemon.dir, 'tools');
+    execFileSync('sh', ['-ec', 'mkdir -m 755 "$0"; btrfs=$(command -v btrfs); cp -L $btrfs $(ldd $btrfs | grep -o "/[^ ]*") "$0"', tools]);
+    const errorOf = (args: string): string =>
+      daemon.incus(['exec', 'subvolumes', '--', 'sh', '-c', `/tools/ld-*.so* --library-path /tools /tools/btrfs subvolume ${args}`]).stderr;
+    daemon.ok(['launch', 'bb', 'subvolumes']);
+    daemon.ok(['config', 'device', 'add', 'subvolumes', 'tools', 'disk', `source=${tools}`, 'path=/tools']);
+    expect(errorOf('create /root/allowed')).toBe('');
+
+    daemon.ok(['config', 'set', 'subvolumes', `security.syscalls.deny=${filter}`]);
+    daemon.ok(['restart', '--force', 'subvolumes']);
+    for (const args of ['create /root/new', 'create -i 1/1 /root/new', 'snapshot /root/allowed /root/new'])
+      expect(errorOf(args)).toContain('Inappropriate ioctl');
+    daemon.ok(['delete', '--force', 'subvolumes']);
+  });
+
   test('files of custom volumes are reached without a container, and nothing else through them', async () => {
     const file = (...args: string[]): string => daemon.ok(['storage', 'volume', 'file', ...args], { client: 'ours' });
     const secret = join(work, 'secret');
