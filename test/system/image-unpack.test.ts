@@ -34,15 +34,10 @@ import { busyboxImage, type Compression } from '../fixtures/images/images.js';
 
 const exec = promisify(execFile);
 let work: string;
-let copier: readonly [string, ...string[]];
+const copier = [fileURLToPath(new URL('../../.build/native/incus-sidecar', import.meta.url)), 'copy'] as const;
 
 beforeAll(async () => {
   work = await mkdtemp(join(tmpdir(), 'incus-ts-unpack-'));
-  const source = fileURLToPath(new URL('../../libs/drivers/native/copy.c', import.meta.url));
-  const main = join(work, 'main.c');
-  await writeFile(main, 'int copy_main(int, char **);\nint main(int c, char **v) { return copy_main(c, v); }\n');
-  await exec('gcc', ['-O1', '-Wall', '-Werror', '-pthread', '-o', join(work, 'copy'), main, source]);
-  copier = [join(work, 'copy')];
 });
 
 afterAll(async () => {

@@ -15,6 +15,7 @@
  * 2. DESTINATION is 0700 until its content is complete, so nobody uses a half-made set-user-id file.
  * 3. The first error ends everything: exit 1, one line on stderr, the caller removes what is there.
  * 4. When the process that started it dies, it dies: the next daemon must be able to clean up.
+ * 5. It confines itself to the two trees: see sandbox-walker.h.
  */
 #define _GNU_SOURCE
 #include <dirent.h>
@@ -36,6 +37,8 @@
 #include <unistd.h>
 
 #include "copy.h"
+#include "sandbox-walker.h"
+#include "sidecar.h"
 
 int copy_main(int argc, char **argv);
 
@@ -59,6 +62,9 @@ static int directories_open; /* queued or being worked on; 0 means done */
 pthread_mutex_t links_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct first_link *links[LINK_BUCKETS];
 static size_t long_path_bytes;
+
+/* All threads have the same current directory. */
+static pthread_mutex_t cwd_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static long threads;
 static visit_directory *visitor;
@@ -115,6 +121,7 @@ void enqueue_directory(struct directory *parent, const char *name, struct entry 
 	struct directory *dir = allocate(sizeof(*dir) + length);
 
 	dir->parent = parent;
+	dir->depth = parent == NULL ? 0 : parent->depth + 1;
 	dir->known = known;
 	dir->refs = 1;
 	dir->source = dir->target = -1;
@@ -153,27 +160,44 @@ static void copy_fd_xattrs(struct worker *worker, int from, int to, const struct
 	}
 }
 
-/* For what cannot be opened. The directory is reached through its descriptor, so only `name` is looked up. */
-static void copy_path_xattrs(struct worker *worker, const struct directory *dir, const char *name)
+/* The attributes of a name may be those of a file of a different type, which a guest has just put there. */
+bool suits_type(const char *key, mode_t mode)
 {
-	char from[64 + NAME_MAX], to[64 + NAME_MAX];
+	if (strcmp(key, "system.posix_acl_default") == 0)
+		return S_ISDIR(mode);
+	if (strcmp(key, "system.posix_acl_access") == 0)
+		return !S_ISLNK(mode);
+	return S_ISREG(mode) || S_ISDIR(mode) || (strncmp(key, "user.", 5) != 0 && strncmp(key, "btrfs.", 6) != 0);
+}
 
-	snprintf(from, sizeof(from), "/proc/self/fd/%d/%s", dir->source, name);
-	snprintf(to, sizeof(to), "/proc/self/fd/%d/%s", dir->target, name);
-	ssize_t length = llistxattr(from, worker->names, XATTR_BYTES);
+static void enter(int fd, const struct directory *dir)
+{
+	if (fchdir(fd) != 0)
+		fail_at(dir, ".", "enter");
+}
+
+/* For what cannot be opened. These calls take no descriptor of a directory, and the sandbox has no /proc. Hold `cwd_lock`. */
+static void copy_path_xattrs(struct worker *worker, mode_t mode, const struct directory *dir, const char *name)
+{
+	enter(dir->source, dir);
+	ssize_t length = llistxattr(name, worker->names, XATTR_BYTES);
 
 	if (length < 0 && (errno == ENOTSUP || errno == ENOENT))
 		return;
 	if (length < 0)
 		fail_at(dir, name, "list the attributes of");
 	for (char *key = worker->names; key < worker->names + length; key += strlen(key) + 1) {
-		ssize_t size = lgetxattr(from, key, worker->value, XATTR_BYTES);
+		if (!suits_type(key, mode))
+			continue;
+		enter(dir->source, dir);
+		ssize_t size = lgetxattr(name, key, worker->value, XATTR_BYTES);
 
-		if (size < 0 && (errno == ENODATA || errno == ENOENT))
+		if (size < 0 && (errno == ENODATA || errno == ENOENT || errno == ENOTSUP))
 			continue;
 		if (size < 0)
 			fail_at(dir, name, "read an attribute of");
-		if (lsetxattr(to, key, worker->value, (size_t)size, 0) != 0)
+		enter(dir->target, dir);
+		if (lsetxattr(name, key, worker->value, (size_t)size, 0) != 0)
 			fail_at(dir, name, "set an attribute of");
 	}
 }
@@ -201,10 +225,11 @@ void copy_path_attributes(struct worker *worker, const struct stat *wanted, cons
 
 	if (!owned && fchownat(dir->target, name, wanted->st_uid, wanted->st_gid, AT_SYMLINK_NOFOLLOW) != 0)
 		fail_at(dir, name, "change the owner of");
-	/* A symbolic link has no mode; fchmodat would follow it. */
-	if (!S_ISLNK(wanted->st_mode) && fchmodat(dir->target, name, wanted->st_mode & 07777, 0) != 0)
+	if (!S_ISLNK(wanted->st_mode) && change_mode(dir->target, name, wanted->st_mode & 07777) != 0)
 		fail_at(dir, name, "change the mode of");
-	copy_path_xattrs(worker, dir, name);
+	pthread_mutex_lock(&cwd_lock);
+	copy_path_xattrs(worker, wanted->st_mode, dir, name);
+	pthread_mutex_unlock(&cwd_lock);
 	struct timespec times[2] = { wanted->st_atim, wanted->st_mtim };
 
 	if (utimensat(dir->target, name, times, AT_SYMLINK_NOFOLLOW) != 0)
@@ -268,12 +293,12 @@ const char *first_name_of(const struct stat *st, const struct directory *dir, co
 	return NULL;
 }
 
-/* As linkat(), for a path of any length. */
+/* As linkat(), for a path of any length. It follows no link on the way. */
 int link_path(int root, const char *path, int directory, const char *name)
 {
 	int from = root, result;
 
-	for (const char *end = path + strlen(path); end - path >= PATH_MAX;) {
+	while (strchr(path, '/') != NULL) {
 		char step[NAME_MAX + 1];
 		size_t length = strcspn(path, "/");
 
@@ -452,6 +477,8 @@ static void copy_entry(struct worker *worker, struct directory *dir, const struc
 	if (S_ISREG(st.st_mode)) {
 		copy_file(worker, dir, name);
 	} else if (S_ISDIR(st.st_mode)) {
+		if (has_zfs_snapshots(dir->source, name, st.st_ino))
+			return;
 		if (mkdirat(dir->target, name, 0700) != 0)
 			fail_at(dir, name, "create");
 		enqueue_directory(dir, name, NULL);
@@ -550,6 +577,10 @@ static void open_roots(struct directory *root, const char *source, const char *t
 	root->target = open(target, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	if (root->target < 0)
 		fail_at(NULL, target, "open");
+	allow_reflinks(root->source);
+	root->source = confine_tree(root->source, TREE_READ_ONLY, source);
+	root->target = confine_tree(root->target, TREE_WRITABLE, target);
+	confine_walker(TREE_WRITABLE);
 	if (!made && !is_empty(root->target)) {
 		errno = ENOTEMPTY;
 		fail_at(NULL, target, "use");

@@ -12,6 +12,7 @@ struct directory {
 	struct directory *parent;
 	struct directory *next; /* in the queue */
 	atomic_int refs;
+	int depth;
 	int source;
 	int target;
 	struct entry *known; /* mirror.c only */
@@ -35,6 +36,7 @@ void enqueue_directory(struct directory *parent, const char *name, struct entry 
 const char *first_name_of(const struct stat *st, const struct directory *dir, const char *name);
 /* This one returns -1 instead. */
 int link_path(int root, const char *path, int directory, const char *name);
+bool suits_type(const char *key, mode_t mode);
 void copy_content(struct worker *worker, int from, int to, const struct stat *st, const struct directory *dir, const char *name);
 void copy_fd_attributes(struct worker *worker, int from, int to, const struct stat *wanted, mode_t made_with,
 			const struct directory *dir, const char *name);

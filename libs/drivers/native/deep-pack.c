@@ -21,6 +21,7 @@
 
 #include "copy.h"
 #include "deep.h"
+#include "sandbox-walker.h"
 #include "sidecar.h"
 
 enum { BTRFS_STUB_INODE = 2, POOL_PATH_MAX = 512 };
@@ -85,10 +86,11 @@ static bool is_gone(void)
 	return errno == ENOENT || errno == ENOTDIR || errno == ELOOP;
 }
 
-static void put_metadata(const char *name, const struct stat *st)
+/* `file` is -1 for what cannot be opened. */
+static void put_metadata(int file, const char *name, const struct stat *st)
 {
 	static char keys[XATTR_BYTES];
-	ssize_t length = llistxattr(name, keys, sizeof(keys));
+	ssize_t length = file < 0 ? llistxattr(name, keys, sizeof(keys)) : flistxattr(file, keys, sizeof(keys));
 
 	if (length < 0 && errno != ENOTSUP && !is_gone())
 		fail("list attributes");
@@ -98,9 +100,11 @@ static void put_metadata(const char *name, const struct stat *st)
 	put_number((uint64_t)st->st_mtim.tv_sec);
 	put_number((uint64_t)st->st_mtim.tv_nsec);
 	for (ssize_t at = 0; at < length; at += (ssize_t)strlen(keys + at) + 1) {
-		ssize_t size = lgetxattr(name, keys + at, data, XATTR_BYTES);
+		if (!suits_type(keys + at, st->st_mode))
+			continue;
+		ssize_t size = file < 0 ? lgetxattr(name, keys + at, data, XATTR_BYTES) : fgetxattr(file, keys + at, data, XATTR_BYTES);
 
-		if (size < 0 && (errno == ENODATA || is_gone()))
+		if (size < 0 && (errno == ENODATA || errno == ENOTSUP || is_gone()))
 			continue;
 		if (size < 0)
 			fail("read an attribute");
@@ -139,14 +143,20 @@ static bool put_file(struct level *in, const char *name)
 	int file = open(name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY);
 	struct stat st;
 
-	if (file < 0 && is_gone())
+	/* ENXIO: it has become a socket. */
+	if (file < 0 && (is_gone() || errno == ENXIO))
 		return false;
+	/* It has become a device node, or its writer holds a lease. */
+	if (file < 0 && (errno == EACCES || errno == EAGAIN)) {
+		problem = "a file could not be opened";
+		return false;
+	}
 	if (file < 0 || fstat(file, &st) < 0)
 		fail("open a file");
 	if (S_ISREG(st.st_mode)) {
 		put_record(in, DEEP_FILE, name);
 		put_content(file, st.st_size);
-		put_metadata(name, &st);
+		put_metadata(file, name, &st);
 	}
 	close(file);
 	return S_ISREG(st.st_mode);
@@ -168,7 +178,7 @@ static void put_special(struct level *in, const char *name, const struct stat *s
 		put_number(st->st_mode & S_IFMT);
 		put_number(st->st_rdev);
 	}
-	put_metadata(name, st);
+	put_metadata(-1, name, st);
 }
 
 static int by_inode(const void *first, const void *second)
@@ -284,7 +294,7 @@ static void walk(struct level *level, int parent)
 	}
 	if (level->is_entered) {
 		put_number(DEEP_LEAVE);
-		put_metadata(".", &st);
+		put_metadata(directory, ".", &st);
 	}
 	closedir(entries);
 	if (fchdir(parent) < 0)
@@ -303,6 +313,8 @@ static int open_top(int argc, char **argv)
 		fail("open %s", argv[2]);
 	is_zfs = is_on_zfs(top);
 	prepare_copying();
+	top = confine_tree(top, TREE_READ_ONLY, argv[2]);
+	confine_walker(TREE_READ_ONLY);
 	return top;
 }
 

@@ -16,6 +16,7 @@
 
 #include "copy.h"
 #include "deep.h"
+#include "sandbox-walker.h"
 #include "sidecar.h"
 
 static char data[DEEP_STRING_MAX + 1];
@@ -91,7 +92,7 @@ static void set_metadata(const char *name, mode_t type)
 		drop_inherited(name, "system.posix_acl_default");
 	if (type != S_IFLNK)
 		drop_inherited(name, "system.posix_acl_access");
-	if (type != S_IFLNK && chmod(name, mode) < 0)
+	if (type != S_IFLNK && change_mode(AT_FDCWD, name, mode) < 0)
 		fail("set the mode of a file");
 	while (get_string(key, sizeof(key)) > 0) {
 		size_t size = get_string(data, sizeof(data));
@@ -230,7 +231,11 @@ int command_deep_unpack(int argc, char **argv)
 	}
 	prepare_copying();
 	top = open(argv[2], O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
-	if (top < 0 || fstat(top, &top_before) < 0 || fchdir(top) < 0)
+	if (top < 0)
+		fail("open %s", argv[2]);
+	top = confine_tree(top, TREE_WRITABLE, argv[2]);
+	confine_walker(TREE_WRITABLE);
+	if (fstat(top, &top_before) < 0 || fchdir(top) < 0)
 		fail("open %s", argv[2]);
 	if (mkdtemp(shared_name) == NULL || (shared_directory = open(shared_name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW)) < 0)
 		fail("create a temporary directory");

@@ -16,19 +16,22 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <linux/magic.h>
-#include <linux/mount.h>
 #include <linux/openat2.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/vfs.h>
+#include <sys/wait.h>
 #include <sys/xattr.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "copy.h"
+#include "sandbox-walker.h"
+#include "sidecar.h"
 
 int command_mirror(int argc, char **argv);
 
@@ -53,6 +56,8 @@ static bool is_draft;
 static int64_t synced_ns;
 static dev_t synced_device;
 static int destination = -1;
+static int opener = -1;
+static pid_t opener_pid;
 
 static int64_t nanoseconds(struct timespec time)
 {
@@ -84,8 +89,20 @@ static void remember(struct entry *entry, const struct stat *st)
 /* After a failed call on SOURCE: during a draft, a writer may have removed or replaced the name. */
 static void require_race(const struct directory *dir, const char *name, const char *what)
 {
-	if (!is_draft || (errno != ENOENT && errno != ENOTDIR && errno != ELOOP && errno != EINVAL && errno != ENXIO && errno != EAGAIN))
+	bool is_replaced = errno == ENOENT || errno == ENOTDIR || errno == ELOOP || errno == EINVAL;
+	/* It has become a socket or a device node, or its writer holds a lease. */
+	bool is_unopened = errno == ENXIO || errno == EACCES || errno == EAGAIN;
+
+	if (!is_draft || !(is_replaced || is_unopened))
 		fail_at(dir, name, what);
+}
+
+static void require_depth(int depth, const char *name)
+{
+	if (depth <= WALK_DEPTH_MAX)
+		return;
+	errno = ENAMETOOLONG;
+	fail_at(NULL, name, "enter a directory that is nested too deeply,");
 }
 
 static int by_name(const void *a, const void *b)
@@ -139,18 +156,18 @@ static void forget_children(struct entry *entry)
 	free(entry->children);
 }
 
-static void remove_name(int parent, const char *name);
+static void remove_name(int parent, const char *name, int depth);
 
-static void empty_directory(int fd)
+static void empty_directory(int fd, int depth)
 {
 	struct entry list = list_children(fd, NULL);
 
 	for (unsigned int i = 0; i < list.count; i++)
-		remove_name(fd, list.children[i].name);
+		remove_name(fd, list.children[i].name, depth + 1);
 	forget_children(&list);
 }
 
-static void remove_name(int parent, const char *name)
+static void remove_name(int parent, const char *name, int depth)
 {
 	if (unlinkat(parent, name, 0) == 0)
 		return;
@@ -158,7 +175,8 @@ static void remove_name(int parent, const char *name)
 
 	if (fd < 0)
 		fail_at(NULL, name, "remove");
-	empty_directory(fd);
+	require_depth(depth, name);
+	empty_directory(fd, depth);
 	close(fd);
 	if (unlinkat(parent, name, AT_REMOVEDIR) != 0)
 		fail_at(NULL, name, "remove");
@@ -191,7 +209,7 @@ static void drop_copy(struct worker *worker, struct directory *dir, struct entry
 {
 	begin_changes(worker, dir);
 	if (entry->copy != NO_COPY)
-		remove_name(dir->target, entry->name);
+		remove_name(dir->target, entry->name, dir->depth + 1);
 	forget_children(entry);
 	*entry = (struct entry){ .name = entry->name };
 }
@@ -307,6 +325,8 @@ static void mirror_entry(struct worker *worker, struct directory *dir, struct en
 	if (fstatat(dir->source, entry->name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
 		require_race(dir, entry->name, "look at");
 	} else if (S_ISDIR(st.st_mode)) {
+		if (has_zfs_snapshots(dir->source, entry->name, st.st_ino))
+			return;
 		if (entry->copy == NO_COPY || entry->copy == FILE_COPY) {
 			drop_copy(worker, dir, entry);
 			if (mkdirat(dir->target, entry->name, 0700) != 0)
@@ -326,6 +346,7 @@ static void mirror_directory(struct worker *worker, struct directory *dir)
 	struct entry *known = dir->known;
 	struct stat st;
 
+	require_depth(dir->depth, dir->name);
 	if (dir->parent != NULL) {
 		dir->source = openat(dir->parent->source, dir->name, AS_DIRECTORY);
 		if (dir->source < 0) {
@@ -350,31 +371,69 @@ static void mirror_directory(struct worker *worker, struct directory *dir)
 
 static int open_path(const char *path, int flags)
 {
-	struct open_how how = { .flags = (uint64_t)flags, .mode = flags & O_CREAT ? 0600 : 0, .resolve = RESOLVE_NO_SYMLINKS };
-	int fd = is_host ? (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof(how)) : open(path, flags, 0600);
+	struct open_how how = { .flags = (uint64_t)flags, .resolve = RESOLVE_NO_SYMLINKS };
+	int fd = is_host ? (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof(how)) : open(path, flags);
 
 	if (fd < 0)
 		fail_at(NULL, path, "open");
 	return fd;
 }
 
-/* With --host, it is in a detached mount that lasts as long as this process. */
-static int open_root(const char *path)
+static unsigned int host_option(void)
 {
-	int fd = open_path(path, AS_DIRECTORY);
+	return is_host ? TREE_OF_HOST : 0;
+}
 
-	if (!is_host)
-		return fd;
-	struct mount_attr attributes = { .attr_set = MOUNT_ATTR_NODEV | MOUNT_ATTR_NOSYMFOLLOW, .propagation = MS_PRIVATE };
-	int tree = (int)syscall(SYS_open_tree, fd, "", AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+/* Answers each byte on the socket with the tree that is at `path` now. It reads nothing in it. */
+static _Noreturn void serve_source(int socket, const char *path)
+{
+	char request;
 
-	if (tree < 0 || syscall(SYS_mount_setattr, tree, "", AT_EMPTY_PATH, &attributes, sizeof(attributes)) != 0)
-		fail_at(NULL, path, "confine");
-	close(fd);
-	fd = openat(tree, ".", AS_DIRECTORY);
-	if (fd < 0)
-		fail_at(NULL, path, "open");
-	return fd;
+	while (read(socket, &request, 1) == 1) {
+		int source = open_path(path, AS_DIRECTORY);
+
+		allow_reflinks(source);
+		int tree = detach_tree(source, TREE_READ_ONLY | host_option(), path);
+
+		if (send_descriptor(socket, tree) != 0)
+			fail_at(NULL, path, "pass on");
+		close(tree);
+	}
+	_exit(0);
+}
+
+/* Each pass opens SOURCE again, because a restore may have replaced it. In the sandbox only a second process can do that. */
+static void start_opener(const char *path)
+{
+	int sockets[2];
+
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets) != 0 || (opener_pid = fork()) < 0)
+		fail_at(NULL, path, "start a process for");
+	close(sockets[opener_pid == 0 ? 0 : 1]);
+	if (opener_pid == 0)
+		serve_source(sockets[1], path);
+	opener = sockets[0];
+}
+
+static void stop_opener(const char *path)
+{
+	close(opener);
+	if (waitpid(opener_pid, NULL, 0) < 0)
+		fail_at(NULL, path, "end the process for");
+}
+
+static int receive_source(const char *path)
+{
+	errno = 0;
+	int tree = send(opener, "o", 1, MSG_NOSIGNAL) == 1 ? receive_descriptor(opener) : -1;
+
+	if (tree >= 0)
+		return tree;
+	if (errno != 0)
+		fail_at(NULL, path, "receive");
+	/* The opener has said why it ended. */
+	stop_opener(path);
+	_exit(1);
 }
 
 static void open_destination(struct worker *worker, const char *path)
@@ -384,9 +443,10 @@ static void open_destination(struct worker *worker, const char *path)
 	if (mkdirat(parent, basename(strdupa(path)), 0700) != 0 && errno != EEXIST)
 		fail_at(NULL, path, "create");
 	close(parent);
-	destination = open_root(path);
+	destination = confine_tree(open_path(path, AS_DIRECTORY), TREE_WRITABLE | host_option(), path);
+	confine_walker(TREE_WRITABLE);
 	strip_attributes(worker, destination, NULL);
-	empty_directory(destination);
+	empty_directory(destination, 0);
 }
 
 /* False: the file system may keep a ctime although the file changes, as tmpfs does for mapped pages. */
@@ -409,32 +469,55 @@ static bool begin_draft(int source, const struct stat *st)
 	return true;
 }
 
-/* Each pass opens SOURCE anew, because a restore may have replaced it. */
 static void mirror_tree(struct worker *worker, const char *from, const char *to)
 {
 	static struct entry root;
-	int source = open_root(from);
 	struct stat st;
 
-	if (fstat(source, &st) != 0)
+	if (opener < 0)
+		start_opener(from);
+	int tree = receive_source(from);
+	int source = openat(tree, ".", AS_DIRECTORY);
+
+	if (source < 0 || fstat(source, &st) != 0)
 		fail_at(NULL, from, "look at");
-	if (destination < 0)
+	if (destination < 0) {
+		allow_reflinks(source);
 		open_destination(worker, to);
+	}
 	if (!is_draft || begin_draft(source, &st))
 		walk_trees(source, destination, &root, mirror_directory);
 	if (!is_draft)
 		copy_fd_attributes(worker, source, destination, &st, 0700, NULL, to);
 	close(source);
+	close(tree);
 }
 
+/* The type is checked first, because opening a device node runs its driver. */
 static int open_regular(const char *path, int flags, struct stat *st)
 {
-	int fd = open_path(path, flags | AS_FILE);
+	int found = open_path(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+	char again[32];
 
 	errno = EINVAL;
-	if (fstat(fd, st) != 0 || !S_ISREG(st->st_mode))
+	if (fstat(found, st) != 0 || !S_ISREG(st->st_mode))
 		fail_at(NULL, path, "use");
+	snprintf(again, sizeof(again), "/proc/self/fd/%d", found);
+	int fd = open(again, flags | O_NONBLOCK | O_CLOEXEC);
+
+	if (fd < 0)
+		fail_at(NULL, path, "open");
+	close(found);
 	return fd;
+}
+
+static void create_file(const char *path)
+{
+	int parent = open_path(dirname(strdupa(path)), O_PATH | O_DIRECTORY | O_CLOEXEC);
+
+	if (mknodat(parent, basename(strdupa(path)), S_IFREG | 0600, 0) != 0 && errno != EEXIST)
+		fail_at(NULL, path, "create");
+	close(parent);
 }
 
 /* DESTINATION keeps its inode, which may be mounted somewhere. */
@@ -444,7 +527,9 @@ static void mirror_single_file(struct worker *worker, const char *from, const ch
 	struct stat replaced;
 	int source = open_regular(from, O_RDONLY, &st);
 
-	destination = open_regular(to, O_WRONLY | O_CREAT | O_TRUNC, &replaced);
+	create_file(to);
+	destination = open_regular(to, O_WRONLY | O_TRUNC, &replaced);
+	confine_walker(TREE_WRITABLE);
 	strip_attributes(worker, destination, NULL);
 	copy_content(worker, source, destination, &st, NULL, to);
 	copy_fd_attributes(worker, source, destination, &st, 0700, NULL, to);
@@ -465,16 +550,20 @@ int command_mirror(int argc, char **argv)
 	prepare_copying();
 	if (lstat(from, &st) != 0)
 		fail_at(NULL, from, "look at");
-	for (int pass = getchar(); pass == 'd' || pass == 'f'; pass = getchar()) {
+	int pass;
+
+	while ((pass = getchar()) == 'd' || pass == 'f') {
 		is_draft = pass == 'd';
 		if (S_ISDIR(st.st_mode))
 			mirror_tree(&worker, from, to);
 		else if (!is_draft)
 			mirror_single_file(&worker, from, to);
 		if (!is_draft)
-			return 0;
+			break;
 		puts("");
 		fflush(stdout);
 	}
-	return 1;
+	if (opener >= 0)
+		stop_opener(from);
+	return pass == 'f' ? 0 : 1;
 }

@@ -19,10 +19,12 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "sandbox-walker.h"
 #include "sidecar.h"
 
 /* No path that the kernel accepts is deeper. Each level holds a descriptor. */
 enum { DEPTH_MAX = 2048, NAMED_MAX = 10, ZFS_MAGIC = 0x2fc12fc1 };
+#define ZFS_CONTROL_INODE UINT64_C(0xffffffffffff)
 
 static const char *parents[DEPTH_MAX];
 static unsigned long removed, read_only;
@@ -47,7 +49,7 @@ static void remove_node(int directory, const char *name, int depth)
 	if (unlinkat(directory, name, 0) != 0) {
 		if (errno == EROFS)
 			read_only++;
-		else if (!is_gone())
+		else if (!is_gone() && errno != EISDIR)
 			fail("remove a device node");
 		return;
 	}
@@ -119,6 +121,11 @@ bool is_on_zfs(int fd)
 	return file_system.f_type == ZFS_MAGIC;
 }
 
+bool has_zfs_snapshots(int directory, const char *name, ino_t inode)
+{
+	return inode == ZFS_CONTROL_INODE && strcmp(name, ".zfs") == 0 && is_on_zfs(directory);
+}
+
 int command_nodes(int argc, char **argv)
 {
 	struct rlimit files;
@@ -135,6 +142,8 @@ int command_nodes(int argc, char **argv)
 
 	if (top < 0)
 		fail("open %s", argv[2]);
+	top = confine_tree(top, TREE_WRITABLE, argv[2]);
+	confine_walker(TREE_WRITABLE);
 	is_zfs = is_on_zfs(top);
 	walk(top, 0);
 	printf("%lu %lu\n", removed, read_only);

@@ -2,6 +2,7 @@
 #define _GNU_SOURCE
 #include <errno.h>
 #include <linux/audit.h>
+#include <linux/fs.h>
 #include <linux/seccomp.h>
 #include <sched.h>
 #include <sys/ioctl.h>
@@ -44,6 +45,11 @@ static const uint32_t SPECIAL_FILES[] = {
 #ifdef SYS_symlink
 	SYS_symlink, SYS_mknod,
 #endif
+};
+/* User 0 needs no capability to disturb the other processes of root. */
+static const uint32_t PROCESSES[] = {
+	SYS_execve, SYS_execveat, SYS_kill, SYS_tkill, SYS_tgkill, SYS_rt_sigqueueinfo, SYS_rt_tgsigqueueinfo, SYS_pidfd_open,
+	SYS_pidfd_send_signal,
 };
 
 static struct sock_filter code[256];
@@ -91,6 +97,11 @@ static void end_call(unsigned short start, int error)
 	code[start].jf = (uint8_t)(length - start - 1);
 }
 
+bool can_filter_calls(void)
+{
+	return syscall(SYS_seccomp, SECCOMP_GET_ACTION_AVAIL, 0, &(uint32_t){ SECCOMP_RET_ERRNO }) == 0;
+}
+
 int filter_calls(struct allowed_calls allowed)
 {
 	unsigned short start;
@@ -103,6 +114,7 @@ int filter_calls(struct allowed_calls allowed)
 	deny(DENIED, COUNT_OF(DENIED), EPERM);
 	deny(MISSING, COUNT_OF(MISSING), ENOSYS);
 	deny(SPECIAL_FILES, allowed.special_files ? 0 : COUNT_OF(SPECIAL_FILES), EPERM);
+	deny(PROCESSES, allowed.processes ? 0 : COUNT_OF(PROCESSES), EPERM);
 
 	start = begin_call(SYS_clone, 0);
 	answer_if(BPF_JSET, NAMESPACES, EPERM);
@@ -118,6 +130,8 @@ int filter_calls(struct allowed_calls allowed)
 	/* Those of type 'T' are for terminals, pipes and sockets. Others freeze file systems and delete subvolumes. */
 	start = begin_call(SYS_ioctl, 1);
 	answer_if(BPF_JEQ, TIOCSTI, EPERM);
+	if (allowed.reflinks)
+		answer_if(BPF_JEQ, FICLONE, 0);
 	add(BPF_ALU | BPF_AND | BPF_K, 0xffffff00, 0, 0);
 	answer_if(BPF_JEQ, 'T' << 8, 0);
 	end_call(start, allowed.ioctls ? 0 : ENOTTY);
@@ -127,6 +141,11 @@ int filter_calls(struct allowed_calls allowed)
 }
 
 #else
+
+bool can_filter_calls(void)
+{
+	return false;
+}
 
 int filter_calls(struct allowed_calls allowed __attribute__((unused)))
 {

@@ -304,6 +304,7 @@ int command_sandbox(int argc, char **argv)
 	if (filter_calls((struct allowed_calls){ .network = sandbox.has_network,
 						 .unix_sockets = sandbox.has_unix_sockets,
 						 .special_files = sandbox.uid == 0,
+						 .processes = true,
 						 .ioctls = (sandbox.capabilities >> CAP_SYS_ADMIN & 1) == 0 }) < 0)
 		fail("sandbox: filter system calls");
 	execv(argv[at], argv + at + 1);

@@ -24,6 +24,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "sandbox-walker.h"
 #include "sidecar.h"
 
 enum { RANGES_MAX = 64, NAMED_MAX = 10, VALUE_BYTES = 64 * 1024, ACL_USER = 0x02, ACL_GROUP = 0x08 };
@@ -55,6 +56,7 @@ static unsigned long failures;
 struct place {
 	const struct place *parent;
 	const char *name;
+	int depth;
 };
 
 /* Names come from instances: their control characters must not reach a terminal. */
@@ -151,7 +153,7 @@ static void shift_one(const struct place *at, const char *name, const struct sta
 	struct capability capability;
 	ssize_t size = -1;
 	/* Most files have none: one question instead of three. */
-	bool has_attributes = (S_ISREG(st->stx_mode) || S_ISDIR(st->stx_mode)) && llistxattr(name, NULL, 0) != 0;
+	bool has_attributes = !S_ISLNK(st->stx_mode) && llistxattr(name, NULL, 0) != 0;
 
 	if (has_attributes && S_ISREG(st->stx_mode))
 		size = lgetxattr(name, "security.capability", &capability, sizeof(capability));
@@ -160,7 +162,9 @@ static void shift_one(const struct place *at, const char *name, const struct sta
 			report_errno("change the owner of", at);
 			return;
 		}
-		if (S_ISREG(st->stx_mode) && (st->stx_mode & (S_ISUID | S_ISGID)) != 0 && chmod(name, st->stx_mode & 07777) != 0)
+		bool has_lost_bits = !S_ISDIR(st->stx_mode) && (st->stx_mode & (S_ISUID | S_ISGID)) != 0;
+
+		if (has_lost_bits && change_mode(AT_FDCWD, name, st->stx_mode & 07777) != 0)
 			report_errno("change the mode of", at);
 	}
 	if (!has_attributes)
@@ -178,11 +182,15 @@ static void shift_entry(const struct place *at, int folder, const char *name)
 {
 	struct statx st;
 
-	if (statx(folder, name, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT, STATX_TYPE | STATX_MODE | STATX_UID | STATX_GID, &st) != 0) {
+	if (statx(folder, name, AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT, STATX_TYPE | STATX_MODE | STATX_UID | STATX_GID | STATX_INO, &st) != 0) {
 		report_errno("look at", at);
 		return;
 	}
-	if (S_ISDIR(st.stx_mode)) {
+	if (has_zfs_snapshots(folder, name, st.stx_ino))
+		return;
+	if (S_ISDIR(st.stx_mode) && at->depth > WALK_DEPTH_MAX) {
+		report("enter", at, "directories are nested too deeply");
+	} else if (S_ISDIR(st.stx_mode)) {
 		int below = openat(folder, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 
 		if (below < 0)
@@ -216,7 +224,7 @@ static void shift_tree(const struct place *at, int folder)
 		if (entry == NULL)
 			break;
 		if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-			shift_entry(&(struct place){ at, entry->d_name }, folder, entry->d_name);
+			shift_entry(&(struct place){ at, entry->d_name, at->depth + 1 }, folder, entry->d_name);
 	}
 	closedir(entries);
 }
@@ -251,7 +259,11 @@ int command_shift(int argc, char **argv)
 
 	if (top < 0)
 		fail("Failed to open %s", argv[first]);
-	shift_entry(&(struct place){ NULL, argv[first] }, top, ".");
+	unsigned int access = is_check ? TREE_READ_ONLY : TREE_WRITABLE;
+
+	top = confine_tree(top, access, argv[first]);
+	confine_walker(access);
+	shift_entry(&(struct place){ NULL, argv[first], 0 }, top, ".");
 	if (failures > NAMED_MAX)
 		complain("and %lu more", failures - NAMED_MAX);
 	return failures == 0 ? 0 : 1;

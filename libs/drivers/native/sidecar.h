@@ -67,6 +67,8 @@ int command_widen(int argc, char **argv);
 
 /* nodes.c */
 bool is_on_zfs(int fd);
+/* Whether `name` is the directory `.zfs`, in which ZFS lists all snapshots with snapdir=visible. */
+bool has_zfs_snapshots(int directory, const char *name, ino_t inode);
 
 /* report.c: what went wrong, in one line on standard error. fail() adds the text of errno and exits with 1. */
 void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
@@ -172,8 +174,11 @@ int new_userns(const char *uids, const char *gids);
 
 /* sandbox-filter.c */
 struct allowed_calls {
-	bool network, unix_sockets, special_files, ioctls;
+	bool network, unix_sockets, special_files, ioctls, reflinks;
+	/* To start programs and to send signals. */
+	bool processes;
 };
+bool can_filter_calls(void);
 int filter_calls(struct allowed_calls allowed);
 
 /* The address of the supervisor's socket. `run_dir` is open, because its path may be too long for an address. */
