@@ -3,6 +3,7 @@ import { cache } from './tools/test/place.mjs';
 
 // Test processes and their daemons inherit it. See `core/changes/ordered-locks.ts` of the daemon.
 process.env['INCUS_TEST_LOCK_ORDER'] ??= '1';
+process.env['INCUS_TEST_FULL_PASSES'] ??= '1';
 // See `host/lanes/blocking.ts` of the drivers.
 process.env['INCUS_TEST_BLOCKING_CALLS'] ??= '1';
 

@@ -2,4 +2,5 @@
 import { runBundled } from '../harness/bundled.mjs';
 
 process.env['INCUS_TEST_LOCK_ORDER'] ??= '1';
+process.env['INCUS_TEST_FULL_PASSES'] ??= '1';
 await runBundled('test/operator/main.ts');

@@ -9,6 +9,7 @@ import { CertificatesModule } from '../identity/certificates/certificates.module
 import { ClusterModule } from '../cluster/cluster.module.js';
 import { type MemberLogs, MemberLogsOf } from '../cluster/log/member-log.js';
 import { type Peers, PeersOf } from '../core/member/peers.js';
+import { OwnInstances } from '../core/member/own-instances/own-instances.js';
 import { type ThisMember, ThisMemberOf } from '../core/member/this-member.js';
 import { Settings } from '../core/config/settings.js';
 import { EvacuationModule } from '../cluster/evacuation/evacuation.module.js';
@@ -107,6 +108,7 @@ export class FoundationModule {
       { provide: LoginsOf.token, useValue: foundation.logins },
       { provide: AuditTrailOf.token, useValue: foundation.auditor },
       { provide: DiskReserveOf.token, useValue: foundation.reserve },
+      OwnInstances,
     ];
     return { module: FoundationModule, global: true, providers, exports: providers };
   }

@@ -135,6 +135,7 @@ import { AnnouncedRestart } from '../protection/healing/announced-restart.js';
 import { FrozenGuests } from '../protection/healing/frozen-guests.js';
 import { NicMtusReconciler } from '../instances/update/nic-mtus.reconciler.js';
 import { type Features, type Step, whileQuorumLasts } from '../core/stop-steps.js';
+import { OwnInstances } from '../core/member/own-instances/own-instances.js';
 import { StoreOf } from '../core/store.port.js';
 import { ColdStart } from '../protection/healing/cold-start.js';
 import { OffMembers } from '../protection/healing/off-members.js';
@@ -190,6 +191,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
   const clusterShutdown = nest.get(OwnShutdown);
   return [
     { title: 'power-off', hasOwnDeadline: true, stop: ({ host }) => (host ? clusterShutdown.powerOffIfAsked() : undefined) },
+    nest.get(OwnInstances),
     nest.get(LeaseKeeper),
     { start: () => floating.prepare() },
     shutdown,

@@ -1,4 +1,16 @@
 import type { Migration } from './migrate.js';
 
-/** Once it is applied, every member runs release 0.5.0. */
-export const migration: Migration = { version: 26, sql: '' };
+/** Once it is applied, every member runs release 0.5.0. The indexes keep work on one object from reading the rows of all. */
+export const migration: Migration = {
+  version: 26,
+  sql: `
+CREATE INDEX instances_config_key_idx ON instances_config (key);
+CREATE INDEX instances_snapshots_expiry_idx ON instances_snapshots (julianday(expiry_date));
+CREATE INDEX storage_volumes_name_idx ON storage_volumes (project_id, name, type, storage_pool_id);
+CREATE INDEX storage_volumes_node_id_idx ON storage_volumes (node_id, type);
+CREATE INDEX storage_volumes_config_key_idx ON storage_volumes_config (key);
+CREATE INDEX storage_volumes_snapshots_expiry_idx ON storage_volumes_snapshots (julianday(expiry_date));
+CREATE INDEX backup_jobs_runner_id_idx ON backup_jobs (runner_id) WHERE runner_id IS NOT NULL;
+CREATE INDEX renamed_services_instance_id_idx ON renamed_services (instance_id);
+`,
+};

@@ -3,13 +3,8 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
-import {
-  instanceOfDevice,
-  instanceOfVolume,
-  instancesOfProfile,
-  instancesOfProfileDevice,
-} from '@incus/db/repositories/instances/instance-descriptions.repository.js';
-import { listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import { instanceOfDevice, instanceOfVolume, profileOfDevice } from '@incus/db/repositories/instances/instance-descriptions.repository.js';
+import { idsOfMember, idsOfProfile } from '@incus/db/repositories/instances/instance-changes.js';
 import type { Commit, Store, View } from '@incus/db/store/store.js';
 import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { clock } from '../../core/clock.js';
@@ -124,7 +119,7 @@ export class DescriptionKeeper {
       const concerns = OWNERS[table];
       if (concerns === undefined) continue;
       if (concerns === 'all') return this.markAll();
-      for (const id of this.store.readNow((view) => concerns(view, row))) this.stale.add(id);
+      for (const id of this.store.readNow((view) => concerns(view, row, this.thisMember.id))) this.stale.add(id);
     }
     this.work();
   }
@@ -167,7 +162,7 @@ export class DescriptionKeeper {
     const upTo = this.heard;
     if (this.allStale) {
       this.allStale = false;
-      for (const { id } of this.store.readNow((view) => listInstancesOfMember(view, this.thisMember.id))) this.stale.add(id);
+      for (const id of this.store.readNow((view) => idsOfMember(view, this.thisMember.id))) this.stale.add(id);
     }
     const ids = [...this.stale];
     this.stale.clear();
@@ -245,7 +240,7 @@ async function untilWritable(pool: string): Promise<void> {
 }
 
 type Row = Readonly<Record<string, unknown>>;
-type Concerned = (view: View, row: Row) => readonly number[];
+type Concerned = (view: View, row: Row, nodeId: number) => readonly number[];
 
 const itself: Concerned = (_view, row) => [Number(row['id'])];
 const ofInstance: Concerned = (_view, row) => [Number(row['instance_id'])];
@@ -256,9 +251,10 @@ const ofVolume =
     present(instanceOfVolume(view, Number(row[column])));
 const ofProfile =
   (column: string): Concerned =>
-  (view, row) =>
-    instancesOfProfile(view, Number(row[column]));
-const ofProfileDevice: Concerned = (view, row) => instancesOfProfileDevice(view, Number(row['profile_device_id']));
+  (view, row, nodeId) =>
+    idsOfProfile(view, nodeId, Number(row[column]));
+const ofProfileDevice: Concerned = (view, row, nodeId) =>
+  idsOfProfile(view, nodeId, profileOfDevice(view, Number(row['profile_device_id'])) ?? 0);
 
 const present = (id: number | undefined): readonly number[] => (id === undefined ? [] : [id]);
 

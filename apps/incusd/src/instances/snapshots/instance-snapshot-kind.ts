@@ -18,6 +18,7 @@ import { StoreOf } from '../../core/store.port.js';
 import { instanceOwner } from '../../storage/core/owner-key.js';
 import type {
   ExpiringSnapshot,
+  OwnSchedule,
   SnapshotChange,
   SnapshotKind,
   StoredSnapshot,
@@ -30,6 +31,7 @@ import { WriterHolds } from './writer-holds.js';
 import { snapshotEvent } from '../listing/snapshot-render.js';
 import { Undo } from '@incus/base/undo.js';
 import { dependentDisks } from '@incus/api/devices/devices.js';
+import { valuesOnMember } from '@incus/db/repositories/instances/instances-by-key.js';
 import { instancesWithKey } from '@incus/db/repositories/instances/member-instances.js';
 import type { JournalRecord } from '../../core/changes/records.js';
 import type { InstanceVolume } from '../../storage/instance-volumes/instance-volumes.port.js';
@@ -183,8 +185,12 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
     });
   }
 
-  expiring(view: View, memberId: number): readonly ExpiringSnapshot[] {
-    return listExpiringSnapshots(view, memberId);
+  expiring(view: View, memberId: number, nowMs: number): readonly ExpiringSnapshot[] {
+    return listExpiringSnapshots(view, memberId, nowMs);
+  }
+
+  schedules(view: View, memberId: number, page: Parameters<SnapshotKind['schedules']>[2]): readonly OwnSchedule[] {
+    return valuesOnMember(view, memberId, 'snapshots.schedule', page);
   }
 
   schedulable(view: View, memberId: number): readonly InstanceRecord[] {

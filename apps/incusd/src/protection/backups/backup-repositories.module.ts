@@ -14,6 +14,7 @@ import { DiskBackups } from './making/disk-backups.js';
 import { FileBackups } from './making/file-backups.js';
 import { SubjectDescriptions } from './making/subject-descriptions.js';
 import { SubjectHolds } from './making/subject-holds.js';
+import { OwnJobs } from './jobs/own-jobs.js';
 import { MemberChores } from './member-chores.js';
 import { RepositoryBackupsController } from './repository-backups.controller.js';
 import { RepositoryBackupsService } from './repository-backups.service.js';
@@ -80,6 +81,7 @@ import { FileRestores } from './restoring/file-restores.js';
     JobWarnings,
     JobWork,
     MemberChores,
+    OwnJobs,
     MemberSettings,
     RecoveryService,
     RecoveryStager,

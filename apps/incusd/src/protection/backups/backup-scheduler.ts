@@ -11,8 +11,9 @@ import { StoreOf } from '../../core/store.port.js';
 import { findAnySubject } from './core/subjects.js';
 import { JobRunner } from './job-runner.js';
 import { JobClaims } from './jobs/job-claims.js';
-import { isDue, type Job, type JobPlan, keyOf, listJobPlans, openTimeMs, textOf } from './jobs/job-plans.js';
+import { isDue, type Job, type JobPlan, keyOf, openTimeMs, textOf } from './jobs/job-plans.js';
 import { MemberChores } from './member-chores.js';
+import { isTroubled } from './jobs/job-warnings.js';
 
 const MINUTE_MS = 60_000;
 const SCHEDULE_KEYS = ['backups.repository', 'backups.schedule', 'backups.drill.schedule'];
@@ -51,10 +52,18 @@ export class BackupScheduler {
   /** It does not wait for the jobs that it begins. */
   private async tick(): Promise<void> {
     await this.claims.releaseInterrupted();
-    const nowMs = this.clock.nowMs();
-    const plans = this.store.readNow(listJobPlans).filter((plan) => this.chores.isOwn(plan));
-    this.chores.warn(plans, nowMs);
-    const scheduled = plans.filter((plan): plan is JobPlan & Job => plan.repository !== undefined && plan.schedule !== '');
+    const troubled: JobPlan[] = [];
+    for await (const plans of this.chores.jobs.slices()) {
+      if (this.stopping.signal.aborted) return;
+      const nowMs = this.clock.nowMs();
+      troubled.push(...plans.filter((plan) => isTroubled(plan, nowMs)));
+      await this.beginDue(plans, nowMs);
+    }
+    this.chores.warn(troubled);
+  }
+
+  private async beginDue(plans: readonly JobPlan[], nowMs: number): Promise<void> {
+    const scheduled = plans.filter((plan): plan is JobPlan & Job => plan.repository !== undefined);
     const unseen = scheduled.filter(({ state }) => state === undefined);
     // A new schedule counts from the minute before, in which it was set.
     const since = new Date(nowMs - (nowMs % MINUTE_MS) - 1).toISOString();
@@ -111,7 +120,7 @@ export class BackupScheduler {
       if (subject !== undefined && subject.kind !== 'bucket' && isHeldByWorkflow(view, { type: subject.kind, id: subject.id }))
         return undefined;
       const now = { ...plan, repository, subject };
-      return subject?.project === plan.subject?.project && this.chores.isOwn(now) ? now : undefined;
+      return subject?.project === plan.subject?.project && this.chores.jobs.isOwn(now) ? now : undefined;
     });
   }
 }

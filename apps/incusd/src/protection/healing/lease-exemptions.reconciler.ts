@@ -1,44 +1,40 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
-import { exemptInstances } from '@incus/db/repositories/cluster/lease-exemptions.repository.js';
+import { exemptInstances, isExempt } from '@incus/db/repositories/cluster/lease-exemptions.repository.js';
 import { findLeaseMs } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
-import { failoverObstacle, planReplication, replicatedInstances } from '@incus/db/repositories/replication/replication-plans.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { failoverObstacle, isReplicated, planReplication } from '@incus/db/repositories/replication/replication-plans.js';
+import { hasLocalRoot } from '@incus/db/repositories/replication/shared-volumes.js';
 import type { Commit, Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { mayLeaveMember } from '../../cluster/evacuation/movable-instances.js';
 import { Log } from '../../core/log.js';
-import { Loop } from '../../core/loop.js';
+import { clock } from '../../core/clock.js';
+import { type Followed, OwnInstances } from '../../core/member/own-instances/own-instances.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { GuestLeases } from '../replication/core/guest-leases.js';
 import { StoreOf } from '../../core/store.port.js';
 import { isMeantToRun } from '../../instances/core/meant-to-run.js';
 import { holdersOf } from './copy-holders.js';
-import { sharedInstances } from './shared-roots.js';
 import { volumesAllow, withSharers } from './required-instances.js';
 import { failoverGroupOf } from './failover-groups.js';
 import { awaitsCopyOfSharer, isChangingRoles } from '../replication/core/awaited-copies.js';
 
-const COLLECT_MS = 200;
+const PAUSE_MS = 200;
 const RETRY_MS = 5_000;
-const TABLES = /^(instances|profiles|storage_volumes|nodes|cluster_groups|projects|lease_exemptions)/;
 
-/** The update of a copy that is complete already changes nothing here. */
-const matters = ({ changes }: Commit): boolean =>
-  changes.some(({ table, before, after }) =>
-    table === 'replicas'
-      ? ['state', 'volumes'].some((column) => shapeOf(before?.[column]) !== shapeOf(after?.[column]))
-      : TABLES.test(table),
-  );
-
-const shapeOf = (value: unknown): string => (typeof value === 'string' ? value.replaceAll(/"settledMs":[\d.]+/g, '') : '');
+/** Whether a commit may have given this member a lease, or taken it. A schema step has no changes. */
+const concernsLeases = ({ changes }: Commit): boolean => changes.length === 0 || changes.some(({ table }) => table.startsWith('nodes'));
 
 /** Whether the lease would stop the instance, although no other member could start it. Members that are only away for now count. */
 export function isStoppedInVain(view: View, id: number, nodeId: number): boolean {
   const instance = findInstanceById(view, id);
-  if (instance?.nodeId !== nodeId) return false;
+  return instance?.nodeId === nodeId && isLeasedInVain(view, instance);
+}
+
+function isLeasedInVain(view: View, instance: InstanceRecord): boolean {
   const plan = planReplication(view, instance, isSharedPool);
   if (plan.volumes.length === 0) return listServers(view).length < 2 || !mayLeaveMember(view, instance);
   if (plan.replicas.length === 0 || isChangingRoles(plan)) return false;
@@ -52,14 +48,19 @@ export function isStoppedInVain(view: View, id: number, nodeId: number): boolean
   );
 }
 
+/** @returns Undefined for an instance that no lease covers, and that has no exemption. */
+function exemptionOf(view: View, instance: InstanceRecord): { readonly isWanted: boolean; readonly hasRow: boolean } | undefined {
+  const hasRow = isExempt(view, instance.id, instance.nodeId);
+  const mayFailOver = isReplicated(view, instance) || !hasLocalRoot(view, instance);
+  return hasRow || mayFailOver ? { isWanted: isLeasedInVain(view, instance), hasRow } : undefined;
+}
+
 /** Keeps the fence from stopping instances that no other member could start. Without healing it does nothing. */
 @Injectable()
 export class LeaseExemptionsReconciler {
-  private readonly loop = new Loop(
-    () => this.reconcile(),
-    (err) => this.log.error({ err }, 'could not decide which instances need the lease'),
-  );
   private readonly underway = new Map<number, Promise<void>>();
+  private readonly timers = new Set<NodeJS.Timeout>();
+  private exemptions: Followed | undefined;
   private unwatch: (() => void) | undefined;
 
   constructor(
@@ -67,18 +68,19 @@ export class LeaseExemptionsReconciler {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @PeersOf private readonly peers: Peers,
     @Inject(GuestLeases) private readonly leases: GuestLeases,
+    @Inject(OwnInstances) private readonly instances: OwnInstances,
     @Log private readonly log: Log,
   ) {}
 
   start(): void {
-    const soon = (): void => void (this.isNeeded && this.loop.after(COLLECT_MS));
-    this.unwatch = this.store.watch((commit) => void (this.thisMember.isClustered && matters(commit) && soon()), { onGap: soon });
-    soon();
+    const look = (): void => this.followIfNeeded();
+    this.unwatch = this.store.watch((commit) => void (concernsLeases(commit) && look()), { onGap: look });
+    look();
   }
 
   async stop(): Promise<void> {
     this.unwatch?.();
-    await this.loop.stop();
+    this.endFollowing();
     await Promise.all(this.underway.values());
   }
 
@@ -87,31 +89,46 @@ export class LeaseExemptionsReconciler {
     return isClustered && this.peers.gate.has('losslessFailover') && this.store.readNow((view) => findLeaseMs(view, id)) !== undefined;
   }
 
-  private reconcile(): void {
-    const self = this.thisMember.id;
-    const ids = this.store.readNow((view) => [
-      ...exemptInstances(view, self),
-      ...sharedInstances(view, self),
-      ...replicatedInstances(view, self).map(({ id }) => id),
-    ]);
-    for (const id of new Set(ids)) {
-      const isWanted = (): boolean => this.store.readNow((view) => isStoppedInVain(view, id, self));
-      const wanted = isWanted();
-      // Side by side, because each waits for the lock of its instance.
-      if (!this.underway.has(id) && !this.leases.isAs(id, wanted))
-        this.underway.set(id, this.track(id, wanted ? this.leases.exempt(id, isWanted) : this.leases.endExemption(id)));
-    }
+  private followIfNeeded(): void {
+    if (!this.isNeeded) return this.endFollowing();
+    if (this.exemptions !== undefined) return;
+    this.exemptions = this.instances.follow({
+      name: 'lease exemption',
+      derive: exemptionOf,
+      apply: (results) => results.forEach((result, id) => this.reconcile(id, result?.isWanted === true)),
+    });
+    // Some may have left this member while its daemon was away.
+    for (const id of this.store.readNow((view) => exemptInstances(view, this.thisMember.id))) this.exemptions.again(id);
+  }
+
+  private endFollowing(): void {
+    this.exemptions?.end();
+    this.exemptions = undefined;
+    for (const timer of this.timers) clearTimeout(timer);
+    this.timers.clear();
+  }
+
+  /** Side by side, because each waits for the lock of its instance. */
+  private reconcile(id: number, wanted: boolean): void {
+    if (this.underway.has(id) || this.leases.isAs(id, wanted)) return;
+    const isWanted = (): boolean => this.store.readNow((view) => isStoppedInVain(view, id, this.thisMember.id));
+    this.underway.set(id, this.track(id, wanted ? this.leases.exempt(id, isWanted) : this.leases.endExemption(id)));
   }
 
   private async track(id: number, work: Promise<void>): Promise<void> {
     const pauseMs = await work.then(
-      () => COLLECT_MS,
+      () => PAUSE_MS,
       (error: unknown) => {
         this.log.warn({ instance: id, reason: messageOf(error) }, 'could not change whether the lease covers an instance; retrying');
         return RETRY_MS;
       },
     );
     this.underway.delete(id);
-    this.loop.after(pauseMs);
+    if (this.exemptions === undefined) return;
+    const timer = clock.after(pauseMs, () => {
+      this.timers.delete(timer);
+      this.exemptions?.again(id);
+    });
+    this.timers.add(timer);
   }
 }

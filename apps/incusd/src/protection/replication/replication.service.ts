@@ -17,7 +17,7 @@ import { groupOf } from '../../projects/sets/workload-groups.js';
 import { planOn } from './core/own-plan.js';
 import { describeAll, describeReplication } from './core/replication-status.js';
 import { CopyUpdates } from './sending/copy-updates.js';
-import { hasWorkingCopyOn, inRounds, patienceMsOf } from './sending/round.js';
+import { hasWorkingCopyOn, inRounds, patienceMsOf, withGroup } from './sending/round.js';
 import { updateIntervalMs } from '@incus/db/repositories/replication/replication-plans.js';
 
 /** `/1.0/x-replication`, except the failover, which belongs to healing. */
@@ -72,7 +72,7 @@ export class ReplicationService {
     const rounds = this.store.readNow((view) => {
       const group = groupOf(view, planOn(view, id, this.thisMember.id).instance);
       const plans = group.map((one) => planOn(view, one.id, one.nodeId)).filter((plan) => hasWorkingCopyOn(plan, targetId));
-      return inRounds(view, plans).map((round) => round.map(({ instance }) => instance.id));
+      return inRounds(plans.map((plan) => withGroup(view, plan))).map((round) => round.map(({ instance }) => instance.id));
     });
     const alone = wanted.filter((one) => !rounds.flat().includes(one));
     return [...alone.map((one) => [one]), ...rounds.filter((round) => round.some((one) => wanted.includes(one)))];

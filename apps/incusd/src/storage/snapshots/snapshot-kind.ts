@@ -81,10 +81,17 @@ export interface SnapshotKind<O extends SnapshotOwner = SnapshotOwner> {
   copy(caller: Caller | undefined, owner: O, wanted: WantedSnapshot, signal: AbortSignal): Promise<void>;
   renameCopy(owner: O, name: string, newName: string): Promise<void>;
 
-  /** Snapshots on a cluster member that expire at some time. */
-  expiring(view: View, memberId: number): readonly ExpiringSnapshot[];
+  /** Snapshots on a cluster member that may have expired by that time. */
+  expiring(view: View, memberId: number, nowMs: number): readonly ExpiringSnapshot[];
+  /** One page of the owners on a cluster member, by ID, with their schedules. Empty for an owner without one. */
+  schedules(view: View, memberId: number, page: { readonly afterId: number; readonly size: number }): readonly OwnSchedule[];
   /** Owners on a cluster member that may have a schedule. */
   schedulable(view: View, memberId: number): readonly O[];
   /** Whether scheduled snapshots are taken in the owner's present state. */
   isReady(owner: O): boolean;
+}
+
+export interface OwnSchedule {
+  readonly id: number;
+  readonly value: string;
 }

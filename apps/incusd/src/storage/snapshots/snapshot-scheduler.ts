@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { type ConfirmedMs, pastMs } from '@incus/base/clock.js';
 import type { Store, View } from '@incus/db/store/store.js';
@@ -8,7 +9,7 @@ import { OperationsService } from '../../core/operations/operations.service.js';
 import { runScheduled } from '../../core/operations/scheduled-work.js';
 import { StoreOf } from '../../core/store.port.js';
 import { isAllowed } from '../core/restrictions.js';
-import type { SnapshotKind, SnapshotOwner } from './snapshot-kind.js';
+import type { OwnSchedule, SnapshotKind, SnapshotOwner } from './snapshot-kind.js';
 import { isScheduled, minuteOf } from './snapshot-schedule.js';
 import { Snapshots } from './snapshots.js';
 import { type TrustedClock, TrustedClockOf } from '../../core/member/trusted-clock.js';
@@ -16,6 +17,8 @@ import { type TrustedClock, TrustedClockOf } from '../../core/member/trusted-clo
 const MINUTE_MS = 60_000;
 /** At most this many missed minutes are caught up after a suspend or a clock jump. */
 const CATCH_UP_MINUTES = 10;
+/** So many owners are looked at in one turn of the event loop. */
+const PAGE = 100;
 
 /**
  * Once a minute, and when the daemon starts: removes expired snapshots of instances and custom volumes, then takes those that
@@ -31,7 +34,7 @@ export class SnapshotScheduler {
   /** Start of the last minute that was looked at, in milliseconds since 1970. */
   private seenMs: number | undefined;
   /** The IDs of the owners that a workflow had when their snapshot was due. */
-  private readonly postponed = new Map<SnapshotKind, readonly number[]>();
+  private readonly postponed = new Map<SnapshotKind, ReadonlySet<number>>();
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -74,7 +77,7 @@ export class SnapshotScheduler {
     const isExpired = (expiresAt: string): boolean => Date.parse(expiresAt) > 0 && Date.parse(expiresAt) <= nowMs;
     const expired = this.store.readNow((view) =>
       kind
-        .expiring(view, this.thisMember.id)
+        .expiring(view, this.thisMember.id, nowMs)
         .filter(({ expiresAt }) => isExpired(expiresAt))
         .map((snapshot) => ({ snapshot, owner: kind.owner(view, snapshot.ownerId) })),
     );
@@ -92,7 +95,7 @@ export class SnapshotScheduler {
   private async takeDue(kind: SnapshotKind, minutes: readonly number[]): Promise<void> {
     await runScheduled(this.operations, {
       description: kind.texts.take,
-      items: this.store.readNow((view) => this.dueOwners(view, kind, minutes)),
+      items: await this.dueOwners(kind, minutes),
       project: (owner) => owner.project,
       name: (owner) => kind.shown(owner),
       disks: (owner) => [kind.volume(owner)],
@@ -101,14 +104,25 @@ export class SnapshotScheduler {
     });
   }
 
-  private dueOwners(view: View, kind: SnapshotKind, minutes: readonly number[]): SnapshotOwner[] {
-    const isHeld = (owner: SnapshotOwner): boolean =>
-      isHeldByWorkflow(view, { type: kind.volume(owner).type === 'custom' ? 'volume' : 'instance', id: owner.id });
-    const wasHeld = ({ id }: SnapshotOwner): boolean => this.postponed.get(kind)?.includes(id) === true;
-    const scheduled = kind.schedulable(view, this.thisMember.id).filter((owner) => wasHeld(owner) || isScheduledIn(kind, owner, minutes));
-    const held = scheduled.filter(isHeld).map(({ id }) => id);
+  private async dueOwners(kind: SnapshotKind, minutes: readonly number[]): Promise<SnapshotOwner[]> {
+    const wasHeld = this.postponed.get(kind);
+    const held = new Set<number>();
+    const due: SnapshotOwner[] = [];
+    for (let afterId: number | undefined = 0; afterId !== undefined; ) {
+      if (afterId > 0) await nextTurn();
+      const page = { afterId, size: PAGE };
+      afterId = this.store.readNow((view) => {
+        const schedules = kind.schedules(view, this.thisMember.id, page);
+        const named = schedules.filter((one) => one.value !== '' && (wasHeld?.has(one.id) === true || isScheduledIn(one, minutes)));
+        for (const owner of named.map(({ id }) => kind.owner(view, id))) {
+          if (isHeld(view, kind, owner)) held.add(owner.id);
+          else if (isDue(view, kind, owner, minutes)) due.push(owner);
+        }
+        return schedules.length < PAGE ? undefined : schedules.at(-1)?.id;
+      });
+    }
     this.postponed.set(kind, held);
-    return scheduled.filter((owner) => !held.includes(owner.id) && isDue(view, kind, owner, minutes));
+    return due;
   }
 
   /** Minutes since the last look, this one included. */
@@ -124,10 +138,11 @@ export class SnapshotScheduler {
   }
 }
 
-function isScheduledIn(kind: SnapshotKind, owner: SnapshotOwner, minutes: readonly number[]): boolean {
-  const schedule = kind.config(owner)['snapshots.schedule'] ?? '';
-  return schedule !== '' && minutes.some((ms) => isScheduled(schedule, minuteOf(new Date(ms)), owner.id));
-}
+const isScheduledIn = ({ id, value }: OwnSchedule, minutes: readonly number[]): boolean =>
+  minutes.some((ms) => isScheduled(value, minuteOf(new Date(ms)), id));
+
+const isHeld = (view: View, kind: SnapshotKind, owner: SnapshotOwner): boolean =>
+  isHeldByWorkflow(view, { type: kind.volume(owner).type === 'custom' ? 'volume' : 'instance', id: owner.id });
 
 function isDue(view: View, kind: SnapshotKind, owner: SnapshotOwner, minutes: readonly number[]): boolean {
   if (!kind.isReady(owner) || !isAllowed(view, owner.project, 'snapshot')) return false;

@@ -10,12 +10,20 @@ import {
   listVolumeSnapshots,
   renameVolumeSnapshot,
 } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
-import { findVolumeById, listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { customVolumesOn, volumeValuesOn } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../core/access/caller.js';
 import { StoreOf } from '../../core/store.port.js';
 import { volumeOwner } from '../core/owner-key.js';
-import type { ExpiringSnapshot, SnapshotKind, StoredSnapshot, WantedSnapshot, SnapshotChange } from '../snapshots/snapshot-kind.js';
+import type {
+  ExpiringSnapshot,
+  OwnSchedule,
+  SnapshotKind,
+  StoredSnapshot,
+  WantedSnapshot,
+  SnapshotChange,
+} from '../snapshots/snapshot-kind.js';
 import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { refOf } from '../core/volume-names.js';
@@ -176,13 +184,17 @@ export class VolumeSnapshotKind implements SnapshotKind<StorageVolumeRecord> {
     await driver.snapshots.delete(spec, snapshotRef(volume, name));
   }
 
-  expiring(view: View, memberId: number): readonly ExpiringSnapshot[] {
-    return listExpiringVolumeSnapshots(view, memberId);
+  expiring(view: View, memberId: number, nowMs: number): readonly ExpiringSnapshot[] {
+    return listExpiringVolumeSnapshots(view, memberId, nowMs);
+  }
+
+  schedules(view: View, memberId: number, page: Parameters<SnapshotKind['schedules']>[2]): readonly OwnSchedule[] {
+    const volumes = volumeValuesOn(view, memberId, 'snapshots.schedule', page);
+    return volumes.map(({ id, pool, value }) => ({ id, value: this.mounts.names.includes(pool) ? value : '' }));
   }
 
   schedulable(view: View, memberId: number): readonly StorageVolumeRecord[] {
-    const volumes = this.mounts.names.flatMap((pool) => listStorageVolumes(view, pool, 'custom'));
-    return volumes.filter(({ nodeId }) => nodeId === memberId);
+    return customVolumesOn(view, memberId).filter(({ pool }) => this.mounts.names.includes(pool));
   }
 
   isReady(): boolean {

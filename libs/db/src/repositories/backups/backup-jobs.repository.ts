@@ -1,5 +1,6 @@
 import type { Tx, View } from '../../store/store.js';
 import { hasBackupTables } from './backup-repositories.repository.js';
+import { IS_SHARED } from '../storage/storage-volume-rows.js';
 import { hasTable } from '../core/has-table.js';
 
 /** `instance`, `volume` and `bucket` back up an object, and `drill` tests the backup of an instance; the others belong to the repository. */
@@ -52,11 +53,15 @@ const select = (view: View): string => `SELECT repository_id AS repositoryId, ki
 
 /** A job of the repository itself has no instance. */
 const columnOf = (key: BackupJobKey): string => (ownerOf(key) ?? OF_INSTANCE).column;
-const ofKey = (key: BackupJobKey): string => `repository_id = ? AND kind = ? AND ${columnOf(key)} IS ?`;
+/** The plus keeps SQLite from the index of the repository, which has all its jobs. */
+const ofKey = (key: BackupJobKey): string => `+repository_id = ? AND kind = ? AND ${columnOf(key)} IS ?`;
 const valuesOf = (key: BackupJobKey) => [key.repositoryId, key.kind, ownerOf(key) === undefined ? null : key.objectId] as const;
 
 export const listBackupJobs = (view: View): BackupJobRecord[] =>
   hasBackupTables(view) ? view.all<BackupJobRecord>(`${select(view)} ORDER BY id`) : [];
+
+export const listJobsOfRunner = (view: View, nodeId: number): BackupJobRecord[] =>
+  hasBackupTables(view) ? view.all<BackupJobRecord>(`${select(view)} WHERE runner_id = ? ORDER BY id`, nodeId) : [];
 
 export const findBackupJob = (view: View, key: BackupJobKey): BackupJobRecord | undefined =>
   view.get<BackupJobRecord>(`${select(view)} WHERE ${ofKey(key)}`, ...valuesOf(key));
@@ -97,4 +102,14 @@ export function backedUpIds(view: View): Readonly<Record<'instances' | 'volumes'
       ? ids(`SELECT DISTINCT storage_bucket_id AS id FROM storage_buckets_config WHERE ${KEYS} ${jobs('storage_bucket_id')}`)
       : [],
   };
+}
+
+/** The custom volumes and buckets with a key for backups that this member may have to back up. */
+export function backedUpOn(view: View, nodeId: number): Readonly<Record<'volumes' | 'buckets', number[]>> {
+  const ids = (sql: string): number[] => view.all<{ id: number }>(`${sql} ORDER BY 1`, nodeId).map(({ id }) => id);
+  const volumes = `SELECT DISTINCT v.id FROM storage_volumes_config CROSS JOIN storage_volumes v ON v.id = storage_volume_id
+    CROSS JOIN storage_pools sp ON sp.id = v.storage_pool_id WHERE ${KEYS} AND (IFNULL(v.node_id = ?, 1) OR ${IS_SHARED})`;
+  const buckets = `SELECT DISTINCT b.id FROM storage_buckets_config CROSS JOIN storage_buckets b ON b.id = storage_bucket_id
+    WHERE ${KEYS} AND IFNULL(b.node_id = ?, 1)`;
+  return { volumes: ids(volumes), buckets: hasSeriesTable(view) ? ids(buckets) : [] };
 }

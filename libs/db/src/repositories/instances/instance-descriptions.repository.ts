@@ -13,16 +13,8 @@ export const instanceOfVolume = (view: View, volumeId: number): number | undefin
 export const instanceOfDevice = (view: View, deviceId: number): number | undefined =>
   view.get<{ id: number }>('SELECT instance_id AS id FROM instances_devices WHERE id = ?', deviceId)?.id;
 
-export const instancesOfProfile = (view: View, profileId: number): number[] =>
-  view.all<{ id: number }>('SELECT instance_id AS id FROM instances_profiles WHERE profile_id = ?', profileId).map(({ id }) => id);
-
-export const instancesOfProfileDevice = (view: View, deviceId: number): number[] =>
-  view
-    .all<{ id: number }>(
-      'SELECT x.instance_id AS id FROM profiles_devices d JOIN instances_profiles x ON x.profile_id = d.profile_id WHERE d.id = ?',
-      deviceId,
-    )
-    .map(({ id }) => id);
+export const profileOfDevice = (view: View, deviceId: number): number | undefined =>
+  view.get<{ id: number }>('SELECT profile_id AS id FROM profiles_devices WHERE id = ?', deviceId)?.id;
 
 /** How many snapshots there are of an instance, and of its volume. They should be as many. */
 export function snapshotCounts(view: View, instanceId: number): { readonly instanceSnapshots: number; readonly volumeSnapshots: number } {

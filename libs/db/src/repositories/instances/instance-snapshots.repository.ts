@@ -2,6 +2,7 @@ import { conflict, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { instancesSnapshots } from '../../entities/all.js';
+import { MAY_HAVE_EXPIRED } from '../core/expiry.js';
 import type { Tx, View } from '../../store/store.js';
 import { configJson, devicesJson, parseConfig, parseDevices, replaceConfig, replaceDevices } from '../core/config-rows.js';
 import { findInstance, type InstanceRecord } from './instances.repository.js';
@@ -119,12 +120,14 @@ export function getInstanceSnapshot(
 export const listExpiringSnapshots = (
   view: View,
   nodeId: number,
+  nowMs: number,
 ): { readonly id: number; readonly ownerId: number; readonly name: string; readonly expiresAt: string }[] =>
   view.all(
     `SELECT s.id, s.instance_id AS ownerId, s.name, s.expiry_date AS expiresAt
-     FROM instances_snapshots s JOIN instances i ON i.id = s.instance_id
-     WHERE i.node_id = ? AND s.expiry_date IS NOT NULL ORDER BY s.expiry_date, s.id`,
+     FROM instances_snapshots s CROSS JOIN instances i ON i.id = s.instance_id
+     WHERE i.node_id = ? AND ${MAY_HAVE_EXPIRED} ORDER BY s.expiry_date, s.id`,
     nodeId,
+    nowMs,
   );
 
 export type NewInstanceSnapshot = Omit<InstanceSnapshotRecord, 'id'>;

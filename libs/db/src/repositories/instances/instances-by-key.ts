@@ -35,3 +35,19 @@ export function instancesWithKey(
   );
   return rows.map((row) => ({ ...row, config: JSON.parse(row.config) as ConfigMap }));
 }
+
+/** One page of the instances of a member, by ID, each with the value of one key. It is empty if the key is not set. */
+export const valuesOnMember = (
+  view: View,
+  nodeId: number,
+  key: string,
+  page: { readonly afterId: number; readonly size: number },
+): { readonly id: number; readonly value: string }[] =>
+  view.all(
+    `SELECT i.id, ${EXPANDED} AS value FROM instances i WHERE i.node_id = ? AND i.id > ? ORDER BY i.id LIMIT ?`,
+    key,
+    key,
+    nodeId,
+    page.afterId,
+    page.size,
+  );

@@ -192,9 +192,16 @@ export function commitCopy(
   changeReplica(tx, before, copy);
 }
 
-/** The volumes were still as in the copy at this time. The serial stays, because the content does. */
-export const confirmCopy = (tx: Tx, id: number, takenAt: string): void =>
-  void tx.run('UPDATE replicas SET taken_at = ? WHERE id = ?', takenAt, id);
+/** The volumes were still as in the copy with this mark at that time. */
+export type CopyConfirmation = Pick<ReplicaRecord, 'id' | 'mark'> & { readonly takenAt: string };
+
+/** Confirms all copies of a group, or none if one has changed since. The serials stay, because the content does. */
+export function confirmCopies(tx: Tx, group: readonly CopyConfirmation[]): void {
+  const isAsChecked = ({ id, mark }: CopyConfirmation): boolean =>
+    tx.get("SELECT 1 FROM replicas WHERE id = ? AND mark = ? AND state = 'copy' AND error = '' AND taken_at IS NOT NULL", id, mark) !==
+    undefined;
+  if (group.every(isAsChecked)) for (const { id, takenAt } of group) tx.run('UPDATE replicas SET taken_at = ? WHERE id = ?', takenAt, id);
+}
 
 /** No commit that the member has begun so far can succeed after this. @param id Undefined: of all its rows. */
 export const callOffCommits = (tx: Tx, nodeId: number, id?: number): void =>

@@ -51,6 +51,10 @@ export function replicatedInstances(view: View, nodeId?: number): InstanceRecord
   return rows.flatMap(({ id }) => findInstanceById(view, id) ?? []);
 }
 
+/** Whether it is one of {@link replicatedInstances}. */
+export const isReplicated = (view: View, { id, expandedConfig }: InstanceRecord): boolean =>
+  hasReplicaTable(view) && (expandedConfig[REPLICATION_MEMBERS] !== undefined || replicasOf(view, id).length > 0);
+
 export function planReplication(view: View, instance: InstanceRecord, isShared: IsSharedPool): ReplicationPlan {
   const entries = replicationEntries(instance.expandedConfig);
   const local = localVolumes(view, instance, isShared);

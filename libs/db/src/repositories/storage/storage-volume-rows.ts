@@ -72,6 +72,27 @@ export const listStorageVolumes = (view: View, pool: string, type?: VolumeTypeNa
     .map(record)
     .sort((a, b) => compare(a.type, b.type) || compare(a.name, b.name) || compare(a.project, b.project));
 
+/** The custom volumes of one member, in all pools. */
+export const customVolumesOn = (view: View, nodeId: number): StorageVolumeRecord[] =>
+  view.all<Row>(`${SELECT} WHERE v.node_id = ? AND v.type = 2 ORDER BY v.id`, nodeId).map(record);
+
+/** One page of those, each with the value of one key. It is empty if the key is not set. */
+export const volumeValuesOn = (
+  view: View,
+  nodeId: number,
+  key: string,
+  page: { readonly afterId: number; readonly size: number },
+): { readonly id: number; readonly pool: string; readonly value: string }[] =>
+  view.all(
+    `SELECT v.id, (SELECT name FROM storage_pools WHERE id = v.storage_pool_id) AS pool,
+     IFNULL((SELECT value FROM storage_volumes_config WHERE storage_volume_id = v.id AND key = ?), '') AS value
+     FROM storage_volumes v WHERE v.node_id = ? AND v.type = 2 AND v.id > ? ORDER BY v.id LIMIT ?`,
+    key,
+    nodeId,
+    page.afterId,
+    page.size,
+  );
+
 const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 
 export interface VolumeKey {

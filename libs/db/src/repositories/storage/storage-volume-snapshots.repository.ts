@@ -1,6 +1,7 @@
 import { conflict } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { storageVolumesSnapshots } from '../../entities/all.js';
+import { MAY_HAVE_EXPIRED } from '../core/expiry.js';
 import type { Tx, View } from '../../store/store.js';
 import { configJson, parseConfig, replaceConfig } from '../core/config-rows.js';
 import { findVolumeById } from './storage-volume-rows.js';
@@ -70,12 +71,14 @@ export function snapshotsByVolume(view: View, pool: string): ReadonlyMap<number,
 export const listExpiringVolumeSnapshots = (
   view: View,
   nodeId: number,
+  nowMs: number,
 ): { readonly id: number; readonly ownerId: number; readonly name: string; readonly expiresAt: string }[] =>
   view.all(
     `SELECT s.id, s.storage_volume_id AS ownerId, s.name, s.expiry_date AS expiresAt
-     FROM storage_volumes_snapshots s JOIN storage_volumes v ON v.id = s.storage_volume_id
-     WHERE v.type = 2 AND v.node_id = ? AND s.expiry_date IS NOT NULL ORDER BY s.expiry_date, s.id`,
+     FROM storage_volumes_snapshots s CROSS JOIN storage_volumes v ON v.id = s.storage_volume_id
+     WHERE v.type = 2 AND v.node_id = ? AND ${MAY_HAVE_EXPIRED} ORDER BY s.expiry_date, s.id`,
     nodeId,
+    nowMs,
   );
 
 export type NewStorageVolumeSnapshot = Omit<StorageVolumeSnapshotRecord, 'id'>;

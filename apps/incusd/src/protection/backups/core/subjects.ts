@@ -80,8 +80,11 @@ export function findSubject(view: View, { kind, id }: Pick<Subject, 'kind' | 'id
 }
 
 /** All that have a job, or may have keys for backups. */
-export function listSubjects(view: View): AnySubject[] {
-  const { instances, volumes, buckets } = backedUpIds(view);
+export const listSubjects = (view: View): AnySubject[] => subjectsOf(view, backedUpIds(view));
+
+/** These objects, and the dependent volumes of the instances. */
+export function subjectsOf(view: View, ids: Partial<Record<'instances' | 'volumes' | 'buckets', readonly number[]>>): AnySubject[] {
+  const { instances = [], volumes = [], buckets = [] } = ids;
   const records = instances.flatMap((id) => findInstanceById(view, id) ?? []);
   const dependents = records.flatMap((instance) => dependentsOf(view, instance).map(({ volume }) => volume.id));
   return [

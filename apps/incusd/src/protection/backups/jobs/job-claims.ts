@@ -6,7 +6,7 @@ import {
   type BackupJobState,
   ensureBackupJob,
   findBackupJob,
-  listBackupJobs,
+  listJobsOfRunner,
   updateBackupJob,
 } from '@incus/db/repositories/backups/backup-jobs.repository.js';
 import { findBackupRepository } from '@incus/db/repositories/backups/backup-repositories.repository.js';
@@ -108,10 +108,11 @@ export class JobClaims {
 
   /** Releases the claims of an earlier daemon on this member, and those whose end could not be written. */
   async releaseInterrupted(): Promise<void> {
-    const isLeft = (job: BackupJobRecord): boolean => job.runnerId === this.thisMember.id && !this.own.has(textOf(job));
-    if (!this.store.readNow(listBackupJobs).some(isLeft)) return;
+    const isLeft = (job: BackupJobRecord): boolean => !this.own.has(textOf(job));
+    if (!this.store.readNow((view) => listJobsOfRunner(view, this.thisMember.id)).some(isLeft)) return;
     await this.store.transaction(async (tx) => {
-      for (const job of listBackupJobs(tx).filter(isLeft)) updateBackupJob(tx, { ...job, runnerId: null, error: INTERRUPTED });
+      for (const job of listJobsOfRunner(tx, this.thisMember.id).filter(isLeft))
+        updateBackupJob(tx, { ...job, runnerId: null, error: INTERRUPTED });
     });
   }
 

@@ -6,6 +6,7 @@ import {
   type BackupJobKey,
   type BackupJobKind,
   type BackupJobState,
+  findBackupJob,
   listBackupJobs,
 } from '@incus/db/repositories/backups/backup-jobs.repository.js';
 import { type BackupRepositoryRecord, listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
@@ -62,28 +63,51 @@ export const typeOf = ({ kind, subject }: Pick<Job, 'kind' | 'subject'>): Backup
 
 const timed = (schedule = ''): string => (isTimed(schedule) ? schedule : '');
 
+type StateOf = (key: BackupJobKey) => BackupJobState | undefined;
+
+/** All of the cluster. */
 export function listJobPlans(view: View): JobPlan[] {
-  const repositories = listBackupRepositories(view);
   const states = new Map(listBackupJobs(view).map((job) => [textOf(job), job]));
-  const planOf = (job: Job, schedule: string): JobPlan[] => {
-    const state = states.get(textOf(keyOf(job)));
-    return schedule === '' && state === undefined ? [] : [{ ...job, repositoryName: job.repository.name, schedule, state, problem: '' }];
-  };
+  const stateOf: StateOf = (key) => states.get(textOf(key));
+  return [...plansOfSubjects(view, listSubjects(view), stateOf), ...plansOfRepositories(view, stateOf)];
+}
+
+const storedIn =
+  (view: View): StateOf =>
+  (key) =>
+    findBackupJob(view, key);
+
+function planOf(job: Job, schedule: string, stateOf: StateOf): JobPlan[] {
+  const state = stateOf(keyOf(job));
+  return schedule === '' && state === undefined ? [] : [{ ...job, repositoryName: job.repository.name, schedule, state, problem: '' }];
+}
+
+export function plansOfRepositories(view: View, stateOf = storedIn(view)): JobPlan[] {
+  return listBackupRepositories(view).flatMap((repository) =>
+    (['server', 'prune', 'verify'] as const).flatMap((kind) => {
+      const schedule = timed(repository.config[`${kind}.schedule`] ?? (kind === 'prune' ? '@daily' : ''));
+      return planOf({ kind, repository, subject: undefined }, schedule, stateOf);
+    }),
+  );
+}
+
+/** @param subjects With a service, also the other services of its stack on its member. */
+export function plansOfSubjects(view: View, subjects: readonly AnySubject[], stateOf = storedIn(view)): JobPlan[] {
+  const repositories = listBackupRepositories(view);
   const ofKind = (subject: AnySubject, kind: BackupJobKind, key: string): JobPlan[] => {
     const [wanted, schedule] = [subject.config['backups.repository'] ?? '', timed(subject.config[key])];
     const problem = schedule === '' ? '' : problemOf(view, subject, key, repositories);
     const runnable = repositories.filter(({ name }) => problem === '' || name !== wanted);
     return [
       ...(problem === '' ? [] : [{ kind, subject, repositoryName: wanted, repository: undefined, schedule, state: undefined, problem }]),
-      ...runnable.flatMap((repository) => planOf({ kind, subject, repository }, repository.name === wanted ? schedule : '')),
+      ...runnable.flatMap((repository) => planOf({ kind, subject, repository }, repository.name === wanted ? schedule : '', stateOf)),
     ];
   };
-  const subjects = listSubjects(view);
   const leaders = stackLeaders(view, subjects);
   const following = (plan: JobPlan, followsId: number | undefined): JobPlan => {
     if (followsId === undefined) return plan;
     const { state, repository } = plan;
-    const leading = states.get(textOf({ repositoryId: repository?.id ?? 0, kind: 'instance', objectId: followsId }));
+    const leading = repository && stateOf({ repositoryId: repository.id, kind: 'instance', objectId: followsId });
     return { ...plan, followsId, state: state && { ...state, runnerId: state.runnerId ?? leading?.runnerId ?? null } };
   };
   const ofSubject = (subject: AnySubject): JobPlan[] => {
@@ -95,11 +119,7 @@ export function listJobPlans(view: View): JobPlan[] {
     const isCovered = owner?.expandedConfig['backups.repository'] === subject.config['backups.repository'];
     return plans.map((plan) => following(plan, isCovered ? (leaders.get(owner?.id ?? 0) ?? owner?.id) : undefined));
   };
-  const ofRepository = (repository: BackupRepositoryRecord): JobPlan[] =>
-    (['server', 'prune', 'verify'] as const).flatMap((kind) =>
-      planOf({ kind, repository, subject: undefined }, timed(repository.config[`${kind}.schedule`] ?? (kind === 'prune' ? '@daily' : ''))),
-    );
-  return [...subjects.flatMap(ofSubject), ...repositories.flatMap(ofRepository)];
+  return subjects.flatMap(ofSubject);
 }
 
 /** Of the services of a stack that have the same schedule, the oldest backs up all. @returns Its ID, by those of the others. */

@@ -13,6 +13,10 @@ interface Trouble {
   readonly message: string;
 }
 
+const errorOf = (plan: JobPlan): string => plan.problem || (plan.state?.error ?? '');
+
+export const isTroubled = (plan: JobPlan, nowMs: number): boolean => errorOf(plan) !== '' || statusOf(plan, nowMs) === 'overdue';
+
 /** Keeps a warning open for each scheduled job of this member that has failed or is overdue. */
 @Injectable()
 export class JobWarnings {
@@ -24,12 +28,11 @@ export class JobWarnings {
     @Inject(WarningsService) private readonly warnings: WarningsService,
   ) {}
 
-  /** @param plans All that this member answers for. */
-  update(plans: readonly JobPlan[], nowMs: number): void {
+  /** @param plans All troubled ones that this member answers for. */
+  update(plans: readonly JobPlan[]): void {
     const troubles = new Map<string, Trouble>();
-    for (const plan of plans.filter(({ schedule }) => schedule !== '')) {
-      const error = plan.problem || (plan.state?.error ?? '');
-      if (error === '' && statusOf(plan, nowMs) !== 'overdue') continue;
+    for (const plan of plans) {
+      const error = errorOf(plan);
       const { subject } = plan;
       const type = subject?.kind === 'instance' ? 'instance' : subject?.kind === 'volume' ? 'storageVolume' : 'node';
       const owner = type === 'node' ? undefined : subject;

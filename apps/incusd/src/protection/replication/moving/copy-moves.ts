@@ -59,7 +59,7 @@ export class CopyMoves {
       return await this.updates.forMove(id, target, work);
     } finally {
       // After a failure, a copy that was made for the move is removed.
-      this.scheduler.planSoon();
+      this.scheduler.planAgain(id);
     }
   }
 

@@ -1,6 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { confirmCopy } from '@incus/db/repositories/replication/replicas.repository.js';
 import { fullySentCopies, failoverObstacle, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { DiskView } from '@incus/drivers/disk/disk-view.js';
@@ -14,6 +13,7 @@ import { DiskViews } from '../../../storage/core/disk-views.port.js';
 import { PoolMounts } from '../../../storage/pools/pool-mounts.js';
 import { placesOf, planOn } from '../core/own-plan.js';
 import { newMark, VolumeTrees } from '../core/volume-trees.js';
+import { IdleConfirmations } from './idle-confirmations.js';
 import { readerFor } from './guest-views.js';
 import { type Batch, contentOf, type Job } from './timetable.js';
 import { CopyUpdates } from './copy-updates.js';
@@ -41,6 +41,7 @@ interface Baseline {
 @Injectable()
 export class IdleCopies {
   private readonly baselines = new WeakMap<Job, Baseline>();
+  private readonly confirmations: IdleConfirmations;
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -49,7 +50,13 @@ export class IdleCopies {
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @DiskViews private readonly disks: DiskViews,
     @Log private readonly log: Log,
-  ) {}
+  ) {
+    this.confirmations = new IdleConfirmations(store, log);
+  }
+
+  stop(): Promise<void> {
+    return this.confirmations.stop();
+  }
 
   /** @param isReachable Otherwise the update has to fail, and say so. @returns The errors by instance. Undefined: the copies were idle. */
   async updateUnlessIdle(batch: Batch, isReachable: boolean, signal: AbortSignal): Promise<Map<number, unknown> | undefined> {
@@ -106,11 +113,10 @@ export class IdleCopies {
       for (const { replicas, pool, live } of known.flatMap(({ plan }) => this.filesOf(plan))) await replicas.flush(pool, live);
       return 'flushed';
     }
-    return this.store.transaction(async (tx) => {
-      if (!isAsKnown(tx)) return 'changed';
-      for (const { id } of known.flatMap(({ job, plan }) => copyOn(plan, job.target) ?? [])) confirmCopy(tx, id, takenAt);
-      return 'confirmed';
-    });
+    if (!(await this.store.read(isAsKnown))) return 'changed';
+    const copies = known.flatMap(({ job, plan }) => copyOn(plan, job.target) ?? []);
+    this.confirmations.add(copies.map(({ id, mark }) => ({ id, mark, takenAt })));
+    return 'confirmed';
   }
 
   private async hasChangedDisk(plan: ReplicationPlan, target: NodeRecord, signal: AbortSignal): Promise<boolean> {

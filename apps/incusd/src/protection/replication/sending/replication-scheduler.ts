@@ -1,28 +1,19 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
-import { planReplication, replicatedInstances } from '@incus/db/repositories/replication/replication-plans.js';
-import type { Commit, Store } from '@incus/db/store/store.js';
+import { isReplicated, planReplication } from '@incus/db/repositories/replication/replication-plans.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { clock } from '../../../core/clock.js';
 import { Log } from '../../../core/log.js';
-import { Loop } from '../../../core/loop.js';
+import { type Followed, OwnInstances } from '../../../core/member/own-instances/own-instances.js';
 import { type Peers, PeersOf } from '../../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
-import { StoreOf } from '../../../core/store.port.js';
 import { IdleCopies } from './idle-copies.js';
 import { isPauseTooLong } from './guest-pauses.js';
 import { ReplicaRows, rowChanges } from './replica-rows.js';
 import { type Batch, type Job, type Outcome, Timetable } from './timetable.js';
-import { inRounds, LEFT_BEHIND } from './round.js';
+import { type GroupedPlan, inRounds, LEFT_BEHIND, withGroup } from './round.js';
 
-/** Changes of the database are collected for so long. */
-const COLLECT_MS = 500;
 const RETRY_MS = 5_000;
-const PLAN_TABLES = /^(instances|profiles|storage_volumes|nodes|cluster_groups|projects)/;
-
-/** The commit of a copy changes no plan. */
-const changesPlans = ({ changes }: Commit): boolean =>
-  changes.some(({ table, before, after }) => (table === 'replicas' ? before?.['state'] !== after?.['state'] : PLAN_TABLES.test(table)));
 
 /** Keeps the copies of this member's instances up to date. Without replicated instances it has no timer. */
 @Injectable()
@@ -31,18 +22,14 @@ export class ReplicationScheduler {
   private readonly stopped = new AbortController();
   private readonly underway = new Set<Promise<void>>();
   private readonly aligning = new Set<number>();
-  private readonly planning = new Loop(
-    () => this.plan(),
-    (err) => {
-      this.log.error({ err }, 'could not plan the replication of instances; retrying');
-      this.planSoon(RETRY_MS);
-    },
-  );
+  private readonly retryTimers = new Set<NodeJS.Timeout>();
   private jobTimer: NodeJS.Timeout | undefined;
-  private unwatch: (() => void) | undefined;
+  /** When that timer rings. */
+  private nextMs = Infinity;
+  private plans: Followed | undefined;
 
   constructor(
-    @StoreOf private readonly store: Store,
+    @Inject(OwnInstances) private readonly instances: OwnInstances,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @PeersOf private readonly peers: Peers,
     @Inject(ReplicaRows) private readonly rows: ReplicaRows,
@@ -51,36 +38,37 @@ export class ReplicationScheduler {
   ) {}
 
   start(): void {
-    const heard = (commit: Commit): void => void (this.thisMember.isClustered && changesPlans(commit) && this.planSoon());
-    this.unwatch = this.store.watch(heard, { onGap: () => this.planSoon() });
-    if (this.thisMember.isClustered) this.planSoon();
+    this.plans = this.instances.follow({
+      name: 'replication plan',
+      derive: (view, instance) =>
+        isReplicated(view, instance) ? withGroup(view, planReplication(view, instance, isSharedPool)) : undefined,
+      apply: (plans) => this.follow(plans),
+    });
   }
 
   /** Resolves when no guest is frozen for an update any more. */
   async stop(): Promise<void> {
     this.stopped.abort();
-    this.unwatch?.();
-    clearTimeout(this.jobTimer);
-    await this.planning.stop();
+    this.plans?.end();
+    for (const timer of [this.jobTimer, ...this.retryTimers]) clearTimeout(timer);
     await Promise.all(this.underway);
+    await this.copies.stop();
   }
 
-  planSoon(afterMs = COLLECT_MS): void {
-    this.planning.after(afterMs);
+  planAgain(instanceId: number): void {
+    this.plans?.again(instanceId);
   }
 
-  private plan(): void {
-    const { id, isClustered } = this.thisMember;
-    const plans = isClustered
-      ? this.store.readNow((view) => replicatedInstances(view, id).map((one) => planReplication(view, one, isSharedPool)))
-      : [];
-    const groups = this.store.readNow((view) => inRounds(view, plans));
-    this.timetable.follow(groups, performance.now(), clock.nowMs());
+  private follow(results: ReadonlyMap<number, GroupedPlan | undefined>): void {
+    const { isClustered } = this.thisMember;
+    for (const [id, plan] of results) if (plan === undefined || !isClustered) this.timetable.forget(id);
+    const plans = isClustered ? [...results.values()].filter((plan) => plan !== undefined) : [];
+    const dueMs = this.timetable.follow(inRounds(plans), performance.now(), clock.nowMs());
     // An update creates the rows that it needs. Only a copy that is no longer wanted needs more.
     const retiring = plans.filter((plan) => rowChanges(plan, this.rows.moveTargets.get(plan.instance.id)).unwanted.length > 0);
     const ids = retiring.map(({ instance }) => instance.id).filter((one) => !this.aligning.has(one));
     if (ids.length > 0) this.track(this.retire(ids));
-    this.beginDue();
+    if (dueMs < this.nextMs) this.wakeAt(dueMs);
   }
 
   private async retire(ids: readonly number[]): Promise<void> {
@@ -89,17 +77,30 @@ export class ReplicationScheduler {
       if (this.stopped.signal.aborted) return;
       await this.rows.align(id).catch((error: unknown) => {
         this.log.warn({ reason: messageOf(error), instance: id }, 'could not give up the replicas of an instance; retrying');
-        this.planSoon(RETRY_MS);
+        this.planLater(id);
       });
       this.aligning.delete(id);
     }
   }
 
+  private planLater(id: number): void {
+    if (this.stopped.signal.aborted) return;
+    const timer = clock.after(RETRY_MS, () => {
+      this.retryTimers.delete(timer);
+      this.planAgain(id);
+    });
+    this.retryTimers.add(timer);
+  }
+
   private beginDue(): void {
-    clearTimeout(this.jobTimer);
     if (this.stopped.signal.aborted) return;
     for (const batch of this.timetable.begin(performance.now())) this.track(this.run(batch));
-    const { nextMs } = this.timetable;
+    this.wakeAt(this.timetable.nextMs);
+  }
+
+  private wakeAt(nextMs: number): void {
+    clearTimeout(this.jobTimer);
+    this.nextMs = nextMs;
     if (nextMs !== Infinity) this.jobTimer = clock.after(Math.max(1, nextMs - performance.now()), () => this.beginDue());
   }
 

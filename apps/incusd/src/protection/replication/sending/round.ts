@@ -37,9 +37,14 @@ export class Round {
 /** QEMU chooses the instant of a disk. */
 const hasOnlyFiles = ({ volumes }: ReplicationPlan): boolean => volumes.every(({ contentType }) => contentType === 'filesystem');
 
+/** A plan, with the IDs of the instances that move and fail over together with its own. */
+export type GroupedPlan = ReplicationPlan & { readonly group: readonly number[] };
+
+export const withGroup = (view: View, plan: ReplicationPlan): GroupedPlan => ({ ...plan, group: idsOf(groupOf(view, plan.instance)) });
+
 /** Puts each plan with those whose updates it can wait for. */
-export function inRounds(view: View, plans: readonly ReplicationPlan[]): ReplicationPlan[][] {
-  const groups = inGroups(plans.filter(hasOnlyFiles), ({ instance }) => idsOf(groupOf(view, instance)));
+export function inRounds(plans: readonly GroupedPlan[]): GroupedPlan[][] {
+  const groups = inGroups(plans.filter(hasOnlyFiles), ({ group }) => group);
   const alone = [...plans.filter((plan) => !hasOnlyFiles(plan)), ...groups.filter((group) => group.length > PARTIES_MAX).flat()];
   return [...groups.filter((group) => group.length <= PARTIES_MAX), ...alone.map((plan) => [plan])];
 }

@@ -9,6 +9,8 @@ const RETRY_MS = { first: 2_000, max: 300_000 };
 const SLOW_RETRY_MS = { first: 300_000, max: 3_600_000 };
 /** Allows for a late timer and a slower update. */
 const MARGIN_MS = 500;
+/** Allows for the wait of an idle copy's confirmation. */
+const IDLE_MARGIN_MS = 250;
 
 /** One copy that this member keeps up to date. */
 export interface Job {
@@ -45,13 +47,17 @@ export const contentOf = (plan: ReplicationPlan): string =>
 
 /** Decides which copies are updated when. It does no I/O. */
 export class Timetable {
-  private jobs = new Map<string, Job>();
+  /** By instance, and then by target. */
+  private readonly jobs = new Map<number, ReadonlyMap<number, Job>>();
   /** The first job of each batch, which takes its slot. */
   private readonly running = new Set<Job>();
 
-  /** @param groups Of all replicated instances of this member. @param wallMs The time of day at `nowMs`. */
-  follow(groups: readonly (readonly ReplicationPlan[])[], nowMs: number, wallMs: number): void {
-    const jobs = new Map<string, Job>();
+  /**
+   * @param groups Of some instances of this member. The jobs of the others stay. @param wallMs The time of day at `nowMs`.
+   * @returns When the first of their jobs is due.
+   */
+  follow(groups: readonly (readonly ReplicationPlan[])[], nowMs: number, wallMs: number): number {
+    let firstMs = Infinity;
     const grouped = groups.flatMap((plans) => plans.map((plan) => ({ plan, group: plans.map(({ instance }) => instance.id) })));
     for (const { plan, group } of grouped) {
       const { instance, replicas } = plan;
@@ -59,8 +65,9 @@ export class Timetable {
       const content = contentOf(plan);
       const intervalMs = updateIntervalMs(plan);
       const copies = fullySentCopies(plan);
+      const jobs = new Map<number, Job>();
       for (const target of plan.targets.filter(({ id }) => isReady(id) && isReady(instance.nodeId))) {
-        const [key, copy] = [`${instance.id}/${target.id}`, copies.find(({ nodeId }) => nodeId === target.id)];
+        const copy = copies.find(({ nodeId }) => nodeId === target.id);
         const ageMs = copy === undefined ? Infinity : Math.max(0, wallMs - Date.parse(copy.takenAt));
         const dueMs = nowMs + Math.max(0, intervalMs - headStartMs(intervalMs, copy?.durationMs ?? 0) - ageMs);
         const { project } = instance;
@@ -78,17 +85,26 @@ export class Timetable {
           tookMs: 0,
           dueMs,
         };
-        const job = this.jobs.get(key) ?? fresh;
+        const job = this.jobs.get(instance.id)?.get(target.id) ?? fresh;
         if (job.content !== content) job.dueMs = nowMs;
-        jobs.set(key, Object.assign(job, { project, target, group, intervalMs, content, isFirst: copy === undefined }));
+        jobs.set(target.id, Object.assign(job, { project, target, group, intervalMs, content, isFirst: copy === undefined }));
+        firstMs = Math.min(firstMs, job.dueMs);
       }
+      this.jobs.set(instance.id, jobs);
     }
-    this.jobs = jobs;
+    return firstMs;
+  }
+
+  /** For an instance that is no longer replicated by this member. */
+  forget(instanceId: number): void {
+    this.jobs.delete(instanceId);
   }
 
   /** The jobs to begin now, the most overdue first. They count as running until {@link finish}. */
   begin(nowMs: number): Batch[] {
-    const due = [...this.jobs.values()].filter(({ isRunning, dueMs }) => !isRunning && dueMs <= nowMs).sort((a, b) => a.dueMs - b.dueMs);
+    const due = this.waiting()
+      .filter(({ dueMs }) => dueMs <= nowMs)
+      .sort((a, b) => a.dueMs - b.dueMs);
     return due.flatMap((job) => {
       if (!this.mayBegin(job)) return [];
       const batch: Batch = [job, ...this.partnersOf(job)];
@@ -108,7 +124,13 @@ export class Timetable {
 
   /** When {@link begin} has something to do, unless a job finishes before. */
   get nextMs(): number {
-    return [...this.jobs.values()].reduce((min, job) => (job.dueMs < min && this.mayBegin(job) ? job.dueMs : min), Infinity);
+    return this.waiting().reduce((min, job) => (job.dueMs < min && this.mayBegin(job) ? job.dueMs : min), Infinity);
+  }
+
+  private waiting(): Job[] {
+    const waiting: Job[] = [];
+    for (const jobs of this.jobs.values()) for (const job of jobs.values()) if (!job.isRunning) waiting.push(job);
+    return waiting;
   }
 
   /** The next update begins so early that it ends before the copy is older than the interval. */
@@ -129,11 +151,11 @@ export class Timetable {
     const isCurrent = outcome === 'done' || outcome === 'idle';
     const nextMs = isCurrent ? begunMs + job.intervalMs - headStartMs(job.intervalMs, job.tookMs) : nowMs + retryMs;
     // A change during the update has made it due again.
-    job.dueMs = Math.min(job.dueMs, nextMs);
+    job.dueMs = Math.min(job.dueMs, outcome === 'idle' ? withOtherIdle(job, nextMs, begunMs) : nextMs);
   }
 
   private othersOf({ instanceId, group, target }: Job): Job[] {
-    return group.filter((id) => id !== instanceId).flatMap((id) => this.jobs.get(`${id}/${target.id}`) ?? []);
+    return group.filter((id) => id !== instanceId).flatMap((id) => this.jobs.get(id)?.get(target.id) ?? []);
   }
 
   private partnersOf(job: Job): Job[] {
@@ -161,3 +183,14 @@ export class Timetable {
 }
 
 const headStartMs = (intervalMs: number, tookMs: number): number => Math.min(intervalMs / 2, 1.5 * tookMs + MARGIN_MS);
+
+/**
+ * Moves the next check of an idle copy forward to a time that all with its interval have, so that one log entry confirms them.
+ * These times are a little closer than its own checks would be. So it needs one early check, and then keeps to them.
+ */
+function withOtherIdle({ intervalMs, tookMs }: Job, nextMs: number, begunMs: number): number {
+  const paces = [0.9, 0.7, 0.5].map((share) => share * intervalMs - IDLE_MARGIN_MS);
+  const paceMs = paces.find((ms) => ms > 0 && ms <= intervalMs - headStartMs(intervalMs, tookMs));
+  const sharedMs = paceMs === undefined ? 0 : nextMs - (nextMs % paceMs);
+  return sharedMs > begunMs ? sharedMs : nextMs;
+}

@@ -1,0 +1,92 @@
+import { invariant } from '@incus/base/invariant.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { View } from '@incus/db/store/store.js';
+
+/** Tests compare what was derived step by step with a full pass. */
+export const IS_CHECKED = process.env['INCUS_TEST_FULL_PASSES'] === '1';
+
+/** Something that a feature needs to know about each instance of this member. */
+export interface Derivation<T> {
+  /** For the log, such as `replication plan`. */
+  readonly name: string;
+  /**
+   * Depends on the view alone. Of the rows that belong to instances, it reads only those of this one, and of those that share a custom
+   * volume or a stack with it. `instance-changes.ts` lists those tables. A change of any other table that it reads derives all again.
+   * @returns Undefined if the instance does not matter. Otherwise plain data.
+   */
+  derive(view: View, instance: InstanceRecord): T | undefined;
+  /**
+   * Gets the results of one slice, whether they have changed or not. Instances with a tie come together. An instance that has left this
+   * member has undefined.
+   */
+  apply(results: ReadonlyMap<number, T | undefined>): void;
+}
+
+/** One derivation, with what is left to do for it. */
+export class Following<T> {
+  readonly due = new Set<number>();
+  /** They are tried again later. */
+  readonly failed = new Set<number>();
+  private readonly statements = new Set<string>();
+  /** Every word of the statements, which includes the names of their tables. */
+  private readonly words = new Set<string>();
+  private readonly checked = new Map<number, string | undefined>();
+
+  constructor(
+    private readonly derivation: Derivation<T>,
+    private readonly onFailure: (error: unknown, name: string, id: number) => void,
+  ) {}
+
+  hasRead(table: string): boolean {
+    return this.words.has(table);
+  }
+
+  /** A failure for one instance leaves its last result in force. @param slice Undefined for an instance that is not here. */
+  run(plain: View, slice: ReadonlyMap<number, InstanceRecord | undefined>): void {
+    const view = this.recording(plain);
+    const results = new Map<number, T | undefined>();
+    for (const [id, instance] of slice) {
+      this.due.delete(id);
+      this.failed.delete(id);
+      this.attempt([id], () => results.set(id, instance && this.derivation.derive(view, instance)));
+    }
+    if (IS_CHECKED) for (const [id, result] of results) this.checked.set(id, JSON.stringify(result));
+    this.attempt([...results.keys()], () => this.derivation.apply(results));
+  }
+
+  /** @param instances All of this member. Nothing may be due. */
+  compare(view: View, instances: readonly InstanceRecord[]): void {
+    const { name } = this.derivation;
+    const left = new Map(this.checked);
+    for (const instance of instances) {
+      const known = left.get(instance.id);
+      left.delete(instance.id);
+      if (this.failed.has(instance.id)) continue;
+      const full = JSON.stringify(this.derivation.derive(view, instance));
+      invariant(known === full, `the ${name} of instance ${instance.name} follows every change: it is ${known}, and should be ${full}`);
+    }
+    for (const [id, known] of left) invariant(known === undefined, `the ${name} of instance ${id} ends when it leaves this member`);
+  }
+
+  private attempt(ids: readonly number[], work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      for (const id of ids) this.failed.add(id);
+      this.onFailure(error, this.derivation.name, ids[0] ?? 0);
+    }
+  }
+
+  private recording(view: View): View {
+    const note = (sql: string): string => {
+      if (!this.statements.has(sql)) for (const word of sql.toLowerCase().match(/\w+/g) ?? []) this.words.add(word);
+      this.statements.add(sql);
+      return sql;
+    };
+    return {
+      all: (sql, ...params) => view.all(note(sql), ...params),
+      get: (sql, ...params) => view.get(note(sql), ...params),
+      revision: view.revision,
+    };
+  }
+}

@@ -1,0 +1,237 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Injectable } from '@nestjs/common';
+import { idsOfMember, idsOfProfile, idsOfProject, ownersOf, tiesOf } from '@incus/db/repositories/instances/instance-changes.js';
+import { type InstanceRecord, listInstancesByIds, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Commit, Revision, Store, View } from '@incus/db/store/store.js';
+import { Log } from '../../log.js';
+import { Loop } from '../../loop.js';
+import { StoreOf } from '../../store.port.js';
+import { type ThisMember, ThisMemberOf } from '../this-member.js';
+import { type Derivation, Following, IS_CHECKED } from './following.js';
+import { TieIndex } from './tie-index.js';
+
+/** Changes of the database are collected for so long. */
+const COLLECT_MS = 200;
+const RETRY_MS = 5_000;
+/** So many instances are read in one turn of the event loop, and those that are tied to them. */
+const SLICE = 40;
+/** A full pass after each change would dominate the tests that have more instances. */
+const CHECKED_MAX = 200;
+
+export interface Followed {
+  /** Derives an instance again, because something outside the database has changed. */
+  again(id: number): void;
+  end(): void;
+}
+
+/**
+ * Tells features what the instances of this member need, as the database changes (decision 124).
+ *
+ * 1. A commit costs a few lookups, and then work only for the instances of this member that it concerns.
+ * 2. No turn of the event loop reads more than a slice of instances.
+ * 3. The ties of all changed instances are known before any is derived, so a group is never split between slices.
+ */
+@Injectable()
+export class OwnInstances {
+  private readonly followings = new Set<Following<unknown>>();
+  private readonly index = new TieIndex();
+  /** Instances whose ties are to be read again. */
+  private readonly changed = new Set<number>();
+  private readonly profiles = new Set<number>();
+  private readonly projects = new Set<number>();
+  /** The member whose instances were listed. Undefined: they must be listed again. */
+  private nodeId: number | undefined;
+  private heard: Revision | undefined;
+  private unwatch: (() => void) | undefined;
+  private readonly retries = new Loop(
+    () => this.retry(),
+    (err) => this.log.error({ err }, 'could not retry the instances of this member'),
+  );
+  private readonly passes = new Loop(
+    () => this.pass(),
+    (err) => {
+      this.log.error({ err }, 'could not read the instances of this member; retrying');
+      this.nodeId = undefined;
+      this.retries.after(RETRY_MS);
+    },
+  );
+
+  constructor(
+    @StoreOf private readonly store: Store,
+    @ThisMemberOf private readonly thisMember: Pick<ThisMember, 'id'>,
+    @Log private readonly log: Log,
+  ) {}
+
+  /** Begins with a pass over all instances of this member. */
+  follow<T>(derivation: Derivation<T>): Followed {
+    const following = new Following(derivation, (err, name, instance) => {
+      this.log.error({ err, instance }, `could not derive the ${name} of an instance; retrying`);
+      this.retries.after(RETRY_MS);
+    });
+    if (this.unwatch === undefined) {
+      this.nodeId = undefined;
+      this.unwatch = this.store.watch((commit) => this.hear(commit), { onGap: () => this.startOver() });
+    }
+    this.followings.add(following);
+    for (const id of this.index.ids()) following.due.add(id);
+    this.passes.after(COLLECT_MS);
+    return {
+      again: (id) => {
+        following.due.add(id);
+        this.passes.after(COLLECT_MS);
+      },
+      end: () => this.end(following),
+    };
+  }
+
+  /** Resolves when every derivation has seen the commits that this member had at the call. */
+  async caughtUp(): Promise<void> {
+    if (this.hasWork) await this.passes.now();
+  }
+
+  async stop(): Promise<void> {
+    for (const following of this.followings) this.end(following);
+    await Promise.all([this.passes.stop(), this.retries.stop()]);
+  }
+
+  private end(following: Following<unknown>): void {
+    this.followings.delete(following);
+    if (this.followings.size > 0) return;
+    this.unwatch?.();
+    this.unwatch = undefined;
+    this.passes.cancel();
+    this.retries.cancel();
+  }
+
+  private get hasWork(): boolean {
+    if (this.followings.size === 0) return false;
+    const hasChanges = this.changed.size + this.profiles.size + this.projects.size > 0;
+    return hasChanges || this.nodeId !== this.thisMember.id || [...this.followings].some(({ due }) => due.size > 0);
+  }
+
+  private startOver(): void {
+    this.nodeId = undefined;
+    this.passes.after(COLLECT_MS);
+  }
+
+  private retry(): Promise<void> {
+    for (const { failed, due } of this.followings) for (const id of failed) due.add(id);
+    return this.passes.now();
+  }
+
+  private hear({ changes, revision }: Commit): void {
+    this.heard = revision;
+    // A schema step has no changes.
+    if (changes.length === 0) this.nodeId = undefined;
+    try {
+      if (this.nodeId === this.thisMember.id) this.store.readNow((view) => this.note(view, changes));
+    } catch (err) {
+      this.log.error({ err }, 'could not tell which instances a change concerns; reading all again');
+      this.nodeId = undefined;
+    }
+    if (this.hasWork || IS_CHECKED) this.passes.after(COLLECT_MS);
+  }
+
+  private note(view: View, changes: Commit['changes']): void {
+    const otherTables = new Set<string>();
+    for (const change of changes) {
+      const { table, before, after } = change;
+      if (table === 'instances' && after?.['node_id'] === this.nodeId) this.changed.add(Number(after?.['id']));
+      // An instance's record has the name of its member.
+      if (table === 'nodes' && after?.['id'] === this.nodeId && before?.['name'] !== after?.['name']) this.changeAll(view);
+      const owners = ownersOf(view, change);
+      if (owners === undefined) otherTables.add(table);
+      for (const owner of owners ?? []) {
+        if (owner.kind === 'tie') this.makeDue(this.index.withTie(owner.tie));
+        else if (owner.kind === 'profile') this.profiles.add(owner.id);
+        else if (owner.kind === 'project') this.projects.add(owner.id);
+        else if (this.index.has(owner.id)) this.changed.add(owner.id);
+      }
+    }
+    for (const following of this.followings)
+      if ([...otherTables].some((table) => following.hasRead(table))) for (const id of this.index.ids()) following.due.add(id);
+  }
+
+  private changeAll(view: View): void {
+    for (const id of [...this.index.ids(), ...idsOfMember(view, this.thisMember.id)]) this.changed.add(id);
+  }
+
+  private makeDue(ids: Iterable<number>): void {
+    for (const id of ids) for (const { due } of this.followings) due.add(id);
+  }
+
+  private async pass(): Promise<void> {
+    while (this.hasWork) {
+      this.store.readNow((view) => this.slice(view));
+      if (this.hasWork) await nextTurn();
+    }
+    if (IS_CHECKED && this.followings.size > 0 && this.heard === this.store.revision) this.compareWithFullPass();
+  }
+
+  private slice(view: View): void {
+    const { id: self } = this.thisMember;
+    if (this.nodeId !== self) this.changeAll(view);
+    this.nodeId = self;
+    for (const profile of takeSome(this.profiles, 1)) for (const id of idsOfProfile(view, self, profile)) this.changed.add(id);
+    for (const project of takeSome(this.projects, 1)) for (const id of idsOfProject(view, self, project)) this.changed.add(id);
+    const known = this.readTies(view, takeSome(this.changed, SLICE));
+    if (this.changed.size + this.profiles.size + this.projects.size === 0) this.deriveSlice(view, known);
+  }
+
+  private readTies(view: View, ids: readonly number[]): Slice {
+    const slice = this.read(view, ids, new Map());
+    for (const [id, instance] of slice) {
+      const lost = this.index.set(id, instance && tiesOf(view, instance));
+      this.makeDue([id, ...lost.flatMap((tie) => [...this.index.withTie(tie)])]);
+    }
+    return slice;
+  }
+
+  /** @param known Records that were read from this view already. */
+  private deriveSlice(view: View, known: Slice): void {
+    const ids = new Set<number>();
+    for (const { due } of this.followings) {
+      for (const id of due) {
+        if (ids.size >= SLICE) break;
+        this.index.addGroup(ids, id);
+      }
+    }
+    const slice = this.read(view, [...ids], known);
+    for (const following of [...this.followings]) if ([...ids].some((id) => following.due.has(id))) following.run(view, slice);
+  }
+
+  private read(view: View, ids: readonly number[], known: Slice): Slice {
+    const slice = new Map(ids.map((id) => [id, known.get(id)]));
+    const missing = ids.filter((id) => !known.has(id));
+    for (const instance of listInstancesByIds(view, missing)) if (instance.nodeId === this.nodeId) slice.set(instance.id, instance);
+    return slice;
+  }
+
+  /** A difference ends the process, so that no test can miss it. */
+  private compareWithFullPass(): void {
+    if ([...this.index.ids()].length > CHECKED_MAX) return;
+    try {
+      this.store.readNow((view) => {
+        const instances = listInstancesOfMember(view, this.thisMember.id);
+        for (const following of this.followings) following.compare(view, instances);
+      });
+    } catch (error) {
+      process.nextTick(() => {
+        throw error;
+      });
+    }
+  }
+}
+
+/** Undefined for an instance that is not on this member. */
+type Slice = ReadonlyMap<number, InstanceRecord | undefined>;
+
+function takeSome(ids: Set<number>, count: number): number[] {
+  const some: number[] = [];
+  for (const id of ids) {
+    if (some.length === count) break;
+    some.push(id);
+    ids.delete(id);
+  }
+  return some;
+}
