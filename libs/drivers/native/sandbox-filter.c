@@ -30,13 +30,14 @@
 #define COUNT_OF(list) (sizeof(list) / sizeof((list)[0]))
 
 static const uint32_t DENIED[] = {
-	SYS_mount, SYS_umount2, SYS_pivot_root, SYS_chroot, SYS_open_tree, SYS_move_mount, SYS_fsopen, SYS_fsconfig, SYS_fsmount,
-	SYS_fspick, SYS_mount_setattr, SYS_unshare, SYS_setns, SYS_open_by_handle_at, SYS_ptrace, SYS_process_vm_readv,
+	SYS_pivot_root, SYS_chroot, SYS_fsopen, SYS_fsconfig, SYS_fsmount,
+	SYS_fspick, SYS_unshare, SYS_setns, SYS_open_by_handle_at, SYS_ptrace, SYS_process_vm_readv,
 	SYS_process_vm_writev, SYS_pidfd_getfd, SYS_keyctl, SYS_add_key, SYS_request_key, SYS_bpf, SYS_perf_event_open,
 	SYS_userfaultfd, SYS_fanotify_init, SYS_swapon, SYS_swapoff, SYS_sethostname, SYS_setdomainname, SYS_quotactl, QUOTACTL_FD,
 	SYS_syslog, SYS_shmget, SYS_shmat, SYS_shmctl, SYS_semget, SYS_semop, SYS_semtimedop, SYS_semctl, SYS_msgget, SYS_msgsnd,
 	SYS_msgrcv, SYS_msgctl, SYS_mq_open, SYS_mq_unlink,
 };
+static const uint32_t MOUNTS[] = { SYS_mount, SYS_umount2, SYS_open_tree, SYS_move_mount, SYS_mount_setattr };
 /* A filter cannot see their arguments. Libraries fall back to older calls. */
 static const uint32_t MISSING[] = { SYS_clone3, SYS_io_uring_setup };
 /* Root later reads what the program has written, and must find no link or pipe there. */
@@ -112,6 +113,7 @@ int filter_calls(struct allowed_calls allowed)
 	load(offsetof(struct seccomp_data, nr));
 	answer_if(BPF_JGT, NEWEST_CALL, ENOSYS);
 	deny(DENIED, COUNT_OF(DENIED), EPERM);
+	deny(MOUNTS, allowed.mounts ? 0 : COUNT_OF(MOUNTS), EPERM);
 	deny(MISSING, COUNT_OF(MISSING), ENOSYS);
 	deny(SPECIAL_FILES, allowed.special_files ? 0 : COUNT_OF(SPECIAL_FILES), EPERM);
 	deny(PROCESSES, allowed.processes ? 0 : COUNT_OF(PROCESSES), EPERM);

@@ -152,6 +152,15 @@ void confine_walker(unsigned int options)
 	sandbox = ENTERED;
 }
 
+void confine_mounter(void)
+{
+	if (is_turned_off() || !can_filter_calls())
+		return;
+	keep_capabilities(READS_TREES | 1U << CAP_DAC_OVERRIDE);
+	if (filter_calls((struct allowed_calls){ .special_files = true, .mounts = true }) < 0)
+		fail("sandbox: filter system calls");
+}
+
 int change_mode(int directory, const char *name, mode_t mode)
 {
 	/* The C library needs /proc for this flag. In the sandbox the mount refuses links instead. */

@@ -32,5 +32,8 @@ int confine_tree(int directory, unsigned int options, const char *path);
 /* Leaves the process an empty root directory, its open files, and the capabilities for files. It must have only one thread. */
 void confine_walker(unsigned int options);
 
+/* For the commands that stage mounts, which need the host's paths. They keep the capabilities to mount, and can start no program. */
+void confine_mounter(void);
+
 /* As fchmodat(). If the name has become a symbolic link, it returns -1 and changes nothing outside of the trees. */
 int change_mode(int directory, const char *name, mode_t mode);

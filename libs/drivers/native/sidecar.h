@@ -174,7 +174,7 @@ int new_userns(const char *uids, const char *gids);
 
 /* sandbox-filter.c */
 struct allowed_calls {
-	bool network, unix_sockets, special_files, ioctls, reflinks;
+	bool network, unix_sockets, special_files, ioctls, reflinks, mounts;
 	/* To start programs and to send signals. */
 	bool processes;
 };

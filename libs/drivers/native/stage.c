@@ -11,7 +11,8 @@
  * It prints the number of each source before it works on it.
  *
  * An empty PATH means DIRECTORY itself, which may then be a file. OPTIONS are those of mount-options.c. USERNS is empty, "maps" for the
- * two maps (see idmap.c), or the path of a user namespace. COUNT mount points below the source follow, parents first. They are mapped
+ * two maps (see idmap.c), the path of a user namespace, or the PID of a container's process 1.
+ * COUNT mount points below the source follow, parents first. They are mapped
  * one by one, because the kernel maps a recursive mount only if all its file systems can be mapped.
  */
 #define _GNU_SOURCE
@@ -27,6 +28,7 @@
 #include <unistd.h>
 
 #include "mount-options.h"
+#include "sandbox-walker.h"
 #include "sidecar.h"
 
 enum { FIRST_SOURCE = 7, SOURCE_WORDS = 5 };
@@ -135,6 +137,7 @@ int command_stage(int argc, char **argv)
 		complain("usage: stage DIRECTORY PATH TARGET");
 		return 2;
 	}
+	confine_mounter();
 	int tree = copy_of(open_source(argv[2], argv[3], false), false);
 
 	if (tree < 0)
@@ -152,7 +155,7 @@ static int open_userns(const char *name, char **maps)
 		return -1;
 	if (strcmp(name, "maps") == 0)
 		return of_maps >= 0 ? of_maps : (of_maps = new_userns(maps[0], maps[1]));
-	fd = open(name, O_RDONLY | O_CLOEXEC);
+	fd = name[0] == '/' ? open(name, O_RDONLY | O_CLOEXEC) : task_user_namespace((pid_t)number_of(name, "pid"));
 	if (fd < 0)
 		fail("open the user namespace %s", name);
 	return fd;
@@ -213,6 +216,7 @@ int command_stage_all(int argc, char **argv)
 		fail("allocate memory");
 	int count = read_sources(argc, argv, sources);
 
+	confine_mounter();
 	/* Before the stage exists, which a recursive copy of a directory above it would include. */
 	for (int i = 0; i < count; i++) {
 		struct source *source = &sources[i];

@@ -71,7 +71,7 @@ export class LiveMounts {
     // Only a privileged container may send its mounts back to the host, which a staged mount cannot do.
     if (privileged && options.propagation === 'shared' && mount.made === undefined && options.idmap?.startsWith('/') !== true)
       return attach(mount.source, sidecarWords(options, 'shared').join(','));
-    const receiver = { key, idmap, userNamespace: `/proc/${this.init.pid}/ns/user` };
+    const receiver = { key, idmap, pid: this.init.pid };
     return withStagedMounts(this.paths, receiver, [mount], async (staged) => {
       for (const { source } of staged) await attach(source, 'staged');
     });

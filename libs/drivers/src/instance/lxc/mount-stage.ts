@@ -24,8 +24,8 @@ export interface Receiver {
   readonly key: string;
   /** Empty for a privileged container. */
   readonly idmap: readonly IdRange[];
-  /** Of a running container. Its map counts instead of `idmap`, which may be that of the next start. */
-  readonly userNamespace?: string;
+  /** Process 1 of a running container. Its map counts instead of `idmap`, which may be that of the next start. */
+  readonly pid?: number;
 }
 
 /** A mount whose source has passed `withHostPath`, or belongs to the daemon. */
@@ -78,8 +78,8 @@ export async function withStagedMounts<T>(
 }
 
 async function stage(sidecarPath: string, base: string, receiver: Receiver, mounts: readonly CheckedMount[]): Promise<void> {
-  const { idmap, userNamespace } = receiver;
-  const owner = userNamespace === undefined ? stagingOwner(idmap) : [0, 0];
+  const { idmap, pid } = receiver;
+  const owner = pid === undefined ? stagingOwner(idmap) : [0, 0];
   const maps = [idMapText(idmap, 'uid'), idMapText(idmap, 'gid')];
   const sources = await Promise.all(mounts.map((mount) => sourceWords(mount, receiver)));
   const { exitCode, stdout, stderr } = await run([sidecarPath, 'stage-all', base, ...owner.map(String), ...maps, ...sources.flat()], {
@@ -90,13 +90,13 @@ async function stage(sidecarPath: string, base: string, receiver: Receiver, moun
   throw new Fault('invalid', `Failed to start device "${failed?.device ?? ''}": ${stderr.trim() || `exit status ${exitCode}`}`);
 }
 
-async function sourceWords(mount: CheckedMount, { idmap, userNamespace = 'maps' }: Receiver): Promise<string[]> {
+async function sourceWords(mount: CheckedMount, { idmap, pid }: Receiver): Promise<string[]> {
   const { made, source, isExact = false } = mount;
   const options = optionsOf(mount);
   const [directory, path] = made?.kind === 'part' ? [made.directory, made.path] : [source, ''];
   const isAuto = mount.shiftsIfPossible === true && options.idmap === undefined && idmap.length > 0;
   const ofContainer = idmap.length > 0 && (isAuto || options.idmap === 'container');
-  const userns = ofContainer ? userNamespace : options.idmap?.startsWith('/') === true ? options.idmap : '';
+  const userns = ofContainer ? String(pid ?? 'maps') : options.idmap?.startsWith('/') === true ? options.idmap : '';
   const below = isAuto && options.isRecursive ? await mountPointsIn(await realpath(join(directory, path))) : [];
   // The container may share the mount with its own services. Nothing goes back to the host.
   const propagation = options.propagation === 'slave' || options.propagation === 'shared' ? 'slave' : 'private';
