@@ -203,7 +203,10 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'security.protection.shift': undefined,
   'security.syscalls.allow': ['System calls that are allowed, one per line; all others are refused.'],
   'security.syscalls.deny': ['System calls that are refused, one per line.'],
-  'security.syscalls.deny_compat': ['Refuses the system calls of 32-bit programs on x86_64.', '`false`'],
+  'security.syscalls.deny_compat': [
+    'Has no effect, as in Incus, and a start warns about that. `security.syscalls.deny` also holds for 32-bit programs.',
+    '`false`',
+  ],
   'security.syscalls.deny_default': ['Refuses a few system calls that no container needs.', '`true`'],
   'security.syscalls.blacklist': ['Older name of `security.syscalls.deny`.'],
   'security.syscalls.blacklist_compat': ['Older name of `security.syscalls.deny_compat`.', '`false`'],
