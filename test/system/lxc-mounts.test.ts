@@ -1,12 +1,13 @@
 /** How mounts reach a container. What its root can do to them afterwards is in `test/confinement/`. */
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { spawnSync } from 'node:child_process';
-import { chmodSync, existsSync, lchownSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, existsSync, lchownSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { mountPointsBelow, unmountBelow } from '@incus/drivers/host/disks/mount.js';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
-import { bed, events, hostCommand, newDriver, run, specOf, start, useBed, when } from '../fixtures/lxc-bed.js';
+import { bed, events, hostCommand, newDriver, run, SIDECAR, specOf, start, until, useBed, when } from '../fixtures/lxc-bed.js';
 
 jest.setTimeout(60_000);
 
@@ -89,6 +90,17 @@ when('the mounts of containers', () => {
     expect(await inside('ls /mnt/*/later/file')).toBe('/mnt/shared/later/file\n/mnt/slave/later/file');
   });
 
+  test('with the default of an upgraded server, the disks without restrictions show later mounts', async () => {
+    const top = hostDirectory();
+    hostCommand('mount', '--make-shared', '-t', 'tmpfs', 'tmpfs', top);
+    mkdirSync(join(top, 'later'));
+    const mounts = [disk('plain', top), disk('private', top, { options: ['private'] }), disk('readonly', top, { readonly: true })];
+    const inside = await withMounts('at the start', specOf('upgraded', { showsLaterMounts: true }), mounts);
+    hostCommand('mount', '-t', 'tmpfs', 'tmpfs', join(top, 'later'));
+    writeFileSync(join(top, 'later/file'), '');
+    expect(await inside('ls /mnt/*/later/file')).toBe('/mnt/plain/later/file');
+  });
+
   test('a privileged container sends its mounts to the host through a shared disk that was added while it runs', async () => {
     const top = hostDirectory();
     hostCommand('mount', '--make-shared', '-t', 'tmpfs', 'tmpfs', top);
@@ -137,6 +149,34 @@ when('the mounts of containers', () => {
     expect(existsSync(join(secret, 'new'))).toBe(false);
     const allowed = [disk('outer', shared), disk('a', join(shared, 'current')), disk('b', join(shared, 'of-host'))];
     expect(await (await withMounts(moment, plain, allowed))('cat /mnt/a/file /mnt/b/file')).toBe('insideoutside');
+  });
+
+  test('a source that is swapped for a link while it is staged never shows what the link leads to', async () => {
+    const shared = hostDirectory('data/inside');
+    const secret = hostDirectory('outside');
+    symlinkSync(secret, join(shared, 'link'));
+    const swapping = 'cd "$0"; while :; do mv -T data kept; mv -T link data; mv -T data link; mv -T kept data; done';
+    const swapper = spawn('sh', ['-c', swapping, shared], { stdio: 'ignore', detached: true });
+    const stage = join(hostDirectory(), 'stage');
+    const ways = [
+      [shared, 'data', ''],
+      [join(shared, 'data'), '', 'exact'],
+    ];
+    const seen = new Set<string>();
+    try {
+      await until('staged and refused sources', () => {
+        for (const way of [...ways, ...ways, ...ways]) {
+          const { status, stderr } = spawnSync(SIDECAR, ['stage-all', stage, '0', '0', '', '', ...way, '', '0'], { encoding: 'utf8' });
+          seen.add(status === 0 ? readdirSync(join(stage, '0')).join() : (/outside of|symbolic links/.exec(stderr)?.[0] ?? 'missing'));
+        }
+        return ['inside', 'outside of', 'symbolic links'].every((outcome) => seen.has(outcome));
+      });
+    } finally {
+      process.kill(-Number(swapper.pid), 'SIGKILL');
+      await once(swapper, 'exit');
+      spawnSync('umount', ['--lazy', stage]);
+    }
+    expect(seen).not.toContain('outside');
   });
 
   test('a stage that a dead daemon has left does not block the next disk', async () => {

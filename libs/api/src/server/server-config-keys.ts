@@ -221,6 +221,7 @@ const KEYS = {
   'ingress.https_port': global({ type: 'int', default: '443', check: optional(inRange(1, 65_535)) }),
   'ingress.private_domains': global({ check: optional(domainsError) }),
 
+  'instances.disk.later_mounts': global({ type: 'bool', default: 'false' }),
   'instances.lxcfs.per_instance': global({ type: 'bool', check: optional(isBool) }),
   'instances.nic.host_name': global({ check: optional(oneOf('random', 'mac')) }),
   'instances.placement.scriptlet': global(),

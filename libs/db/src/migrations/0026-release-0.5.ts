@@ -1,5 +1,8 @@
 import type { Migration } from './migrate.js';
 
+/** An upgraded server behaves as before. */
+const KEEP_DEFAULTS = "INSERT INTO config (key, value) VALUES ('instances.disk.later_mounts', 'true');";
+
 /** Once it is applied, every member runs release 0.5.0. The indexes keep work on one object from reading the rows of all. */
 export const migration: Migration = {
   version: 26,
@@ -13,4 +16,5 @@ CREATE INDEX storage_volumes_snapshots_expiry_idx ON storage_volumes_snapshots (
 CREATE INDEX backup_jobs_runner_id_idx ON backup_jobs (runner_id) WHERE runner_id IS NOT NULL;
 CREATE INDEX renamed_services_instance_id_idx ON renamed_services (instance_id);
 `,
+  sqlWhenFrom: Object.fromEntries(Array.from({ length: 25 }, (_, index) => [index + 1, KEEP_DEFAULTS])),
 };

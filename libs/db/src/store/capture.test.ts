@@ -120,8 +120,10 @@ function rollingBack(work: () => void): void {
 }
 
 test.each([
-  [23, ['apply.exact', 'apply.plain_names']],
-  [24, []],
+  [23, ['apply.exact', 'apply.plain_names', 'instances.disk.later_mounts']],
+  [24, ['instances.disk.later_mounts']],
+  [25, ['instances.disk.later_mounts']],
+  [26, []],
 ])('an upgrade from schema %d sets the keys %j, and leaves no rows to the next transaction', (from, keys) => {
   for (const version of [from, newest()])
     replica.applier.apply([encodeCommand({ kind: 'schema', version, nowMs: 0 })], replica.recorded.logIndex + 1, replica.recorded.revision);
@@ -170,7 +172,7 @@ test('each insert, update and delete in each table is captured once, with every 
 // Nothing here writes so, but whoever sends SQL to the database may.
 test('a row that makes way for another one (OR REPLACE) is captured as well', () => {
   takeSteps(newest());
-  replica.writer.exec("INSERT INTO config (id, key, value) VALUES (1, 'user.a', 'old')");
+  replica.writer.exec("DELETE FROM config; INSERT INTO config (id, key, value) VALUES (1, 'user.a', 'old')");
   takeAll();
   replica.writer.exec("INSERT OR REPLACE INTO config (id, key, value) VALUES (2, 'user.a', 'new')");
   expect(takeAll()).toEqual([

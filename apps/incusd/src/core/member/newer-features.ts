@@ -150,6 +150,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [keysBelow('volume.backups.'), 21],
   [key('restricted.backups.repositories'), 21],
   [key('cluster.upgrade_finalize'), 19],
+  [key('instances.disk.later_mounts'), 26],
   [keysBelow('apply.'), 25],
   [keysBelow('egress.'), 25],
   [keysBelow('ingress.'), 25],

@@ -70,7 +70,9 @@ export class SpecBuilder {
   private withServerSettings(spec: InstanceSpec): InstanceSpec {
     const config = serverConfigNow(this.store);
     if (spec.type === 'virtual-machine') return { ...spec, tpmAuthority: tpmAuthorityOf(config) };
-    return isTrue(config['instances.lxcfs.per_instance']) ? { ...spec, hasOwnLxcfs: true } : spec;
+    // The schema step of an upgrade sets the key.
+    const showsLaterMounts = this.store.schemaVersion < LATER_MOUNTS_SCHEMA || isTrue(config['instances.disk.later_mounts']);
+    return { ...spec, showsLaterMounts, ...(isTrue(config['instances.lxcfs.per_instance']) ? { hasOwnLxcfs: true } : {}) };
   }
 
   private withGuestApi(spec: InstanceSpec): InstanceSpec {
@@ -84,3 +86,5 @@ export class SpecBuilder {
 const guestApiMount = (source: string): MountSpec => ({
   ...{ device: 'guestapi', source, target: '/dev/incus', readonly: true, recursive: false, isFile: false, idmapped: false, options: [] },
 });
+
+const LATER_MOUNTS_SCHEMA = 26;

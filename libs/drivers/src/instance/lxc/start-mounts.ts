@@ -9,7 +9,7 @@ import { withGivenFiles } from './given-files.js';
 import { withHostPath } from './host-paths.js';
 import { parseRawLxc } from './lxc-config.js';
 import type { LxcPaths } from './lxc-start.js';
-import { type CheckedMount, withStagedMounts } from './mount-stage.js';
+import { type CheckedMount, optionsOf, withStagedMounts } from './mount-stage.js';
 import { mountsAtStart } from './mount-target.js';
 import { makeMountPoints, rootMountOf } from './root-mount.js';
 
@@ -20,7 +20,7 @@ import { makeMountPoints, rootMountOf } from './root-mount.js';
 export async function withStartMounts<T>(paths: LxcPaths, given: ContainerSpec, start: (spec: ContainerSpec) => Promise<T>): Promise<T> {
   const devices = join(paths.devicesDir, given.key);
   const disks: CheckedMount[] = [];
-  for (const mount of given.mounts) disks.push(await withHostPath(paths, given, mount));
+  for (const mount of given.mounts) disks.push(await withHostPath(paths, given, withDefaultPropagation(given, mount)));
   const credentials = await new CredentialFiles(devices).create(given);
   return withGivenFiles(devices, given, async (files) => {
     const spec = await withOwnFiles(paths, { ...given, mounts: [credentials, ...disks, ...files] });
@@ -32,6 +32,12 @@ export async function withStartMounts<T>(paths: LxcPaths, given: ContainerSpec, 
       return start({ ...spec, mounts, ...stagedRoot(staged[spec.mounts.length]) });
     });
   });
+}
+
+/** A later mount would have none of the disk's restrictions. */
+function withDefaultPropagation({ showsLaterMounts }: ContainerSpec, mount: MountSpec): MountSpec {
+  const isRestricted = [...optionsOf(mount).flags].some((flag) => flag !== 'nodiratime');
+  return showsLaterMounts === true && !isRestricted ? { ...mount, options: ['slave', ...mount.options] } : mount;
 }
 
 const stagedRoot = (root: MountSpec | undefined): Partial<ContainerSpec> =>

@@ -53,6 +53,8 @@ export interface ContainerSpec extends CommonSpec {
   readonly limited: readonly (({ readonly path: string } | { readonly number: string }) & { readonly limits: DiskLimits })[];
   /** ZFS datasets that are delegated to the container. */
   readonly datasets: readonly string[];
+  /** At a start, the mounts without restrictions have the propagation `slave` by default, as in release 0.4.0. */
+  readonly showsLaterMounts?: boolean;
   /** Starts with an lxcfs process of its own, instead of that of the host. */
   readonly hasOwnLxcfs?: boolean;
   /** The driver sets it during a start, from `oci.network`. */

@@ -79,6 +79,7 @@ export const SERVER_LABELS: Labels = {
   'ingress.http_port': 'HTTP port for routes',
   'ingress.https_port': 'HTTPS port for routes',
   'ingress.private_domains': 'Private domains',
+  'instances.disk.later_mounts': 'Disks show later mounts of the host',
   'instances.lxcfs.per_instance': 'LXCFS for each instance',
   'instances.nic.host_name': 'Names of NICs on the host',
   'instances.placement.scriptlet': 'Placement scriptlet',
