@@ -1,7 +1,7 @@
 import type { KeyTexts } from '../values/key-text.js';
 
 /** The description of each device option. Undefined: the option is accepted, but not implemented. */
-export const DISK_TEXTS: KeyTexts = {
+export const DISK_TEXTS = {
   attached: ['Whether the disk is attached. A CD-ROM that the guest ejects gets `false`.', '`true`'],
   wwn: ['World Wide Name of a disk on `virtio-scsi`, such as `0x5000c500a1b2c3d4`.'],
   'boot.priority': ['Disks and NICs with higher numbers boot first.', '`1` for the root disk, else `0`'],
@@ -47,9 +47,9 @@ export const DISK_TEXTS: KeyTexts = {
   dependent: ['The custom volume is snapshotted, restored, copied, moved, exported and deleted with the instance.', '`false`'],
   'initial.copy': ['Fills an empty volume with the files that the container has at `path`.', '`false`'],
   source: ['What is mounted: a path of the host; a volume of `pool`, optionally followed by a path in it; `tmpfs:` or `tmpfs-overlay:`.'],
-};
+} satisfies KeyTexts;
 
-export const NIC_TEXTS: KeyTexts = {
+export const NIC_TEXTS = {
   attached: ['Whether the NIC is attached. A detached NIC keeps its addresses.', '`true`'],
   connected: ['Link state of the NIC; `false` acts like an unplugged cable.', '`true`'],
   'boot.priority': ['Disks and NICs with higher numbers boot first.', '`0`'],
@@ -107,7 +107,7 @@ export const NIC_TEXTS: KeyTexts = {
   'security.trusted': ['Lets the instance change the MAC address of its virtual function, and receive all packets.', 'as the card has it'],
   vlan: ['Untagged VLAN of the NIC.'],
   'vlan.tagged': ['Tagged VLANs that the instance may use, separated by commas.'],
-};
+} satisfies KeyTexts;
 
 /** Options of routed NICs. */
 const routed = (version: 4 | 6, host: string): KeyTexts => ({
@@ -119,49 +119,49 @@ const routed = (version: 4 | 6, host: string): KeyTexts => ({
   [`ipv${version}.neighbor_probe`]: ['Checks before a start that the address is not in use on the parent network.', '`true`'],
 });
 
-export const ROUTED_TEXTS: KeyTexts = {
+export const ROUTED_TEXTS = {
   ...NIC_TEXTS,
   ...routed(4, '169.254.0.1'),
   ...routed(6, 'fe80::1'),
   parent: ['Interface of the host whose neighbours reach the instance.'],
   vrf: ['VRF of the host that the interface belongs to.'],
-};
+} satisfies KeyTexts;
 
-export const IPVLAN_TEXTS: KeyTexts = {
+export const IPVLAN_TEXTS = {
   ...ROUTED_TEXTS,
   'ipv4.gateway': ['Address of the gateway in mode `l2`.'],
   'ipv6.gateway': ['Address of the gateway in mode `l2`.'],
   mode: ['`l3s`: the host routes; `l2`: the instance is in the network of the parent.', '`l3s`'],
   parent: ['Interface of the host that the instance shares.'],
-};
+} satisfies KeyTexts;
 
-const OWNER: KeyTexts = {
+const OWNER = {
   gid: ['Group that owns the device in the container.', '`0`'],
   mode: ['Permissions of the device in the container.', '`0660`'],
   uid: ['User who owns the device in the container.', '`0`'],
-};
+} satisfies KeyTexts;
 
-export const UNIX_TEXTS: KeyTexts = {
+export const UNIX_TEXTS = {
   ...OWNER,
   major: ['Major number of the device.', 'that of the device on the host'],
   minor: ['Minor number of the device.', 'that of the device on the host'],
   path: ['Path of the device in the container.', 'as `source`'],
   required: ['The container does not start while the device is missing.', '`true`'],
   source: ['Device node on the host.', 'as `path`'],
-};
+} satisfies KeyTexts;
 
-export const UNIX_BLOCK_TEXTS: KeyTexts = {
+export const UNIX_BLOCK_TEXTS = {
   ...UNIX_TEXTS,
   'limits.read': DISK_TEXTS['limits.read'],
   'limits.write': DISK_TEXTS['limits.write'],
-};
+} satisfies KeyTexts;
 
-const MATCH: KeyTexts = {
+const MATCH = {
   productid: ['Product ID of the device, four hex digits.'],
   vendorid: ['Vendor ID of the device, four hex digits.'],
-};
+} satisfies KeyTexts;
 
-export const USB_TEXTS: KeyTexts = {
+export const USB_TEXTS = {
   ...OWNER,
   ...MATCH,
   attached: ['Whether the device is plugged in to the instance.', '`true`'],
@@ -169,28 +169,31 @@ export const USB_TEXTS: KeyTexts = {
   devnum: ['Number of the device on its bus. It changes when the device is plugged in again.'],
   required: ['The instance does not start without such a device.', '`false`'],
   serial: ['Serial number of the device.'],
-};
+} satisfies KeyTexts;
 
-export const UNIX_HOTPLUG_TEXTS: KeyTexts = { ...USB_TEXTS, pci: ['PCI address of the USB controller that the device is plugged in to.'] };
+export const UNIX_HOTPLUG_TEXTS = {
+  ...USB_TEXTS,
+  pci: ['PCI address of the USB controller that the device is plugged in to.'],
+} satisfies KeyTexts;
 
-export const GPU_TEXTS: KeyTexts = {
+export const GPU_TEXTS = {
   ...OWNER,
   ...MATCH,
   id: ['Number of the card, as in `/dev/dri/card0`.'],
   mdev: ['Profile of the mediated device (vGPU) that the VM gets.'],
   pci: ['PCI address of the card.'],
-};
+} satisfies KeyTexts;
 
-export const INFINIBAND_TEXTS: KeyTexts = {
+export const INFINIBAND_TEXTS = {
   hwaddr: ['New address of the interface: all 20 bytes, or the last 8.', 'as it is'],
   mtu: ['MTU of the interface.', 'as it is'],
   name: ['Name of the interface in the instance.', 'the next free one, such as `ib0`'],
   node_guid: ['Node GUID of the virtual function: 8 bytes, separated by colons.', 'as it is'],
   port_guid: ['Port GUID of the virtual function: 8 bytes, separated by colons.', 'as it is'],
   parent: ['InfiniBand interface of the host. With `nictype=sriov`, the instance gets a free virtual function.'],
-};
+} satisfies KeyTexts;
 
-export const PROXY_TEXTS: KeyTexts = {
+export const PROXY_TEXTS = {
   bind: ['Where connections are accepted: on the `host` or in the `instance`.', '`host`'],
   connect: ['Where connections are forwarded to: `tcp:127.0.0.1:80`, `udp:...` or `unix:/path`.'],
   gid: ['Group that owns the Unix socket of `listen`.', '`0`'],
@@ -212,31 +215,31 @@ export const PROXY_TEXTS: KeyTexts = {
   'security.gid': ['Group that the proxy runs as.', '`0`'],
   'security.uid': ['User that the proxy runs as.', '`0`'],
   uid: ['User who owns the Unix socket of `listen`.', '`0`'],
-};
+} satisfies KeyTexts;
 
-export const OVN_TEXTS: KeyTexts = {
+export const OVN_TEXTS = {
   ...NIC_TEXTS,
   'ipv4.address.external': ['Address of a network forward that outbound traffic uses as its source (SNAT).', 'that of the network'],
   'ipv6.address.external': ['Address of a network forward that outbound traffic uses as its source (SNAT).', 'that of the network'],
   'limits.priority': ['Priority of the limits among the QoS rules of OVN, up to 32767.', '`100`'],
-};
+} satisfies KeyTexts;
 
-export const PHYSICAL_TEXTS: KeyTexts = {
+export const PHYSICAL_TEXTS = {
   ...NIC_TEXTS,
   parent: ['Host interface to pass through. It returns to the host when the instance stops.'],
-};
+} satisfies KeyTexts;
 
-export const SRIOV_TEXTS: KeyTexts = {
+export const SRIOV_TEXTS = {
   ...NIC_TEXTS,
   parent: ['Interface of a card with SR-IOV. The instance gets a free virtual function.'],
   pci: ['PCI address of the card; instead of `parent`.'],
   productid: ['Product ID of the card, four hex digits; instead of `parent`.'],
   vendorid: ['Vendor ID of the card, four hex digits; instead of `parent`.'],
-};
+} satisfies KeyTexts;
 
-export const PCI_TEXTS: KeyTexts = {
+export const PCI_TEXTS = {
   address: ['PCI address of the device, such as `0000:03:00.0`.'],
   firmware: ['Whether the guest sees the option ROM of the device.', '`true`'],
-};
+} satisfies KeyTexts;
 
-export const TPM_TEXTS: KeyTexts = { path: ['Has no effect on VMs.'], pathrm: ['Has no effect on VMs.'] };
+export const TPM_TEXTS = { path: ['Has no effect on VMs.'], pathrm: ['Has no effect on VMs.'] } satisfies KeyTexts;

@@ -95,7 +95,7 @@ export const HEALTH_CHECK_RULES: KeyRules = {
   'healthcheck.disabled': safe(optional(isBool)),
 };
 
-export const HEALTH_CHECK_TEXTS: KeyTexts = {
+export const HEALTH_CHECK_TEXTS = {
   'healthcheck.command': [
     'A [health check](../instances/health-checks.md) that must exit with 0: a line for `/bin/sh -c`, or a JSON array of arguments.',
   ],
@@ -107,7 +107,7 @@ export const HEALTH_CHECK_TEXTS: KeyTexts = {
   'healthcheck.retries': ['The instance is unhealthy after this many failed health checks in a row.', '`3`'],
   'healthcheck.restart': ['Restarts the instance when it is unhealthy.', '`false`'],
   'healthcheck.disabled': ['Turns off the health check, also one from a profile or from the image.', '`false`'],
-};
+} satisfies KeyTexts;
 
 /** With this prefix, the keys hold the HEALTHCHECK of the instance's image. Each applies while the key without it is unset. */
 export const IMAGE_CHECK_PREFIX = 'image.oci.';

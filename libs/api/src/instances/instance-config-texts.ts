@@ -8,7 +8,7 @@ import { NOTES_KEY, TAGS_KEY } from './annotations.js';
  * What each instance key does and what holds while it is not set, for `GET /1.0/metadata/configuration` and `docs/reference/configuration.md`.
  * Undefined: the key is accepted, but what it asks for is not built.
  */
-export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
+export const INSTANCE_CONFIG_TEXTS = {
   'boot.autorestart': [
     'Restarts the instance when it exits unexpectedly, at most ten times a minute unless it has a policy. A VM that its guest powers off stays stopped.',
     '`false`',
@@ -258,10 +258,10 @@ export const INSTANCE_CONFIG_TEXTS: KeyTexts = {
   'volatile.rebalance.last_move': ['When the instance was last moved to balance the cluster, in seconds since 1970.'],
   'volatile.uuid': ['Identifies the instance for as long as it exists.'],
   'volatile.uuid.generation': ['Changes when the instance returns to an earlier state, for example to a snapshot.'],
-};
+} satisfies KeyTexts;
 
 /** Keys with a part that users choose. */
-export const INSTANCE_PATTERN_TEXTS: KeyTexts = {
+export const INSTANCE_PATTERN_TEXTS = {
   'environment.*': ['Environment variable for commands that are run in the instance.'],
   'image.*': ['Property of the image that the instance was made from.'],
   'initial.nvram.*': ['UEFI variable `GUID.NAME` of a new NVRAM, as JSON with `data` and `attributes`.'],
@@ -279,10 +279,10 @@ export const INSTANCE_PATTERN_TEXTS: KeyTexts = {
   'volatile.*.bus': ['PCI Express port of a device of a VM, as LXD records it.'],
   'volatile.*.hwaddr': ['MAC address that the NIC was given.'],
   'volatile.*.name': ['Name that the NIC was given in the instance.'],
-};
+} satisfies KeyTexts;
 
 /** Limits of a process, by the names of getrlimit(2). */
-export const PROCESS_LIMIT_TEXTS: KeyTexts = {
+export const PROCESS_LIMIT_TEXTS = {
   'limits.kernel.as': ['Maximum address space of a process, in bytes.'],
   'limits.kernel.core': ['Largest core dump, in bytes.'],
   'limits.kernel.cpu': ['Maximum CPU time of a process, in seconds.'],
@@ -299,4 +299,4 @@ export const PROCESS_LIMIT_TEXTS: KeyTexts = {
   'limits.kernel.rttime': ['Maximum CPU time of a real-time process without a pause, in microseconds.'],
   'limits.kernel.sigpending': ['Number of pending signals of a user.'],
   'limits.kernel.stack': ['Largest stack of a process, in bytes.'],
-};
+} satisfies KeyTexts;
