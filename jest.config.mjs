@@ -12,6 +12,7 @@ export const DIRECTORIES = {
   unit: ['libs', 'apps', 'tools', 'test/engines', 'test/operator'],
   simulation: ['test/simulation'],
   conformance: ['test/conformance'],
+  confinement: ['test/confinement'],
   system: ['test/system'],
   installed: ['test/installed'],
   'real-host': ['test/real-host'],
