@@ -123,7 +123,7 @@ export const membersOfVolume = (view: View, key: VolumeKey): number[] =>
   view
     .all<{ node_id: number }>(
       `SELECT v.node_id FROM storage_volumes v JOIN storage_pools sp ON sp.id = v.storage_pool_id JOIN projects pr ON pr.id = v.project_id
-       WHERE sp.name = ? AND pr.name = ? AND v.type = ? AND v.name = ? AND v.node_id IS NOT NULL AND NOT ${IS_SHARED}`,
+       WHERE sp.name = ? AND pr.name = ? AND v.type = ? AND v.name = ? AND v.node_id IS NOT NULL AND NOT ${IS_SHARED} ORDER BY v.node_id`,
       key.pool,
       key.project,
       TYPES.indexOf(key.type),

@@ -1,0 +1,153 @@
+/**
+ * The gate for costs that grow with the cluster. Each request about a single object runs beside few and beside many unrelated instances,
+ * and SQLite's steps are counted, with those of the reconcilers that the request wakes.
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { OwnInstances } from '../../apps/incusd/src/core/member/own-instances/own-instances.js';
+import { DescriptionKeeper } from '../../apps/incusd/src/instances/exports/description-keeper.js';
+import { AccessWorld } from '../fixtures/access-world.js';
+import { DaemonSlice } from '../fixtures/daemon-slice.js';
+import { cloneStatements } from '../fixtures/growth/cloned-rows.js';
+import { StepCounter, type Steps } from '../fixtures/growth/sqlite-steps.js';
+
+const FEW = 50;
+const MANY = 1050;
+/** Reading a single row of each further instance takes several steps. */
+const STEPS_MORE_MAX = MANY - FEW;
+
+/** It reads every instance, and so shows that the count works. */
+const CONTROL = '/1.0/instances?all-projects=true';
+
+/** The statements that read rows of unrelated instances, by request. The list may only shrink. */
+const GROWING = {
+  [`GET ${CONTROL}`]: [expect.stringContaining('FROM instances i')],
+  // Placement prefers the member with the fewest instances.
+  'create an instance': ['SELECT node_id AS node, count(*) AS count FROM instances GROUP BY node_id'],
+};
+
+/** The records of many requests are written together, after some time. */
+const AUDIT_RECORDS = /^INSERT INTO audit_log /;
+
+type Request = Parameters<DaemonSlice['ask']>;
+
+const VOLUMES = '/1.0/storage-pools/pool/volumes/custom';
+const DEVICES = { root: { type: 'disk', path: '/', pool: 'pool' }, eth0: { type: 'nic', network: 'mesh' } };
+const data = { type: 'disk', path: '/data', pool: 'pool', source: 'v' };
+
+/** The life of an instance and of a volume. It ends with nothing left, so it can run again. */
+const CHANGES: Readonly<Record<string, Request>> = {
+  'create an instance': ['POST', '/1.0/instances', { name: 'a', source: { type: 'none' }, devices: DEVICES }],
+  'start it': ['PUT', '/1.0/instances/a/state', { action: 'start' }],
+  'change a key': ['PATCH', '/1.0/instances/a', { config: { 'user.n': '1' } }],
+  'create a volume': ['POST', VOLUMES, { name: 'v' }],
+  'attach it': ['PATCH', '/1.0/instances/a', { devices: { data } }],
+  'change the volume': ['PATCH', `${VOLUMES}/v`, { config: { 'user.n': '1' } }],
+  'snapshot the volume': ['POST', `${VOLUMES}/v/snapshots`, { name: 's' }],
+  'snapshot the instance': ['POST', '/1.0/instances/a/snapshots', { name: 's' }],
+  'stop it': ['PUT', '/1.0/instances/a/state', { action: 'stop', force: true }],
+  'restore its snapshot': ['PUT', '/1.0/instances/a', { restore: 's' }],
+  'delete its snapshot': ['DELETE', '/1.0/instances/a/snapshots/s'],
+  'rename it': ['POST', '/1.0/instances/a', { name: 'b' }],
+  'copy it': ['POST', '/1.0/instances', { name: 'a', source: { type: 'copy', source: 'b' } }],
+  'delete it': ['DELETE', '/1.0/instances/b'],
+  'delete the copy': ['DELETE', '/1.0/instances/a'],
+  'rename the volume': ['POST', `${VOLUMES}/v`, { name: 'w' }],
+  'delete the volume': ['DELETE', `${VOLUMES}/w`],
+  'create a profile': ['POST', '/1.0/profiles', { name: 'p' }],
+  'change the profile': ['PATCH', '/1.0/profiles/p', { config: { 'user.n': '1' } }],
+  'delete the profile': ['DELETE', '/1.0/profiles/p'],
+};
+
+/** The access matrix has a row for every route. These read one object of the project `ours`. */
+const READS = readFileSync(join(import.meta.dirname, '../../apps/incusd/src/core/access/access-matrix.txt'), 'utf8')
+  .split('\n')
+  .flatMap((line) => /^[\d ]+ {2}GET (\S*\{(?:instance|volume|profile|bucket|zone|image|alias|project)\}\S*)$/.exec(line)?.[1] ?? []);
+
+let counter: StepCounter;
+let slice: DaemonSlice;
+let world: AccessWorld;
+
+async function done(...[method, path, body]: Request): Promise<void> {
+  const answer = await slice.ask(method, `${path}?project=ours`, body);
+  expect([method, path, answer.status === 202 ? await slice.outcome(answer) : answer.error]).toEqual([method, path, '']);
+}
+
+async function stepsOf(work: () => Promise<unknown>): Promise<Steps> {
+  counter.take();
+  await work();
+  await slice.get(OwnInstances).caughtUp();
+  await slice.get(DescriptionKeeper).settled();
+  return counter.take();
+}
+
+/** For each statement the lower count of two runs, because a timer of the daemon may ring during one. */
+async function measure(): Promise<Map<string, Steps>> {
+  const least = new Map<string, Steps>();
+  const keep = (name: string, steps: Steps): void => {
+    const other = least.get(name) ?? steps;
+    least.set(name, new Map([...steps].map(([sql, count]) => [sql, Math.min(count, other.get(sql) ?? 0)])));
+  };
+  for (let run = 0; run < 2; run++) {
+    for (const [name, request] of Object.entries(CHANGES)) keep(name, await stepsOf(() => done(...request)));
+    for (const template of [...READS, CONTROL]) {
+      const path = await world.path(template);
+      keep(`GET ${template}`, await stepsOf(() => world.ask('full', { method: 'GET', path })));
+    }
+  }
+  return least;
+}
+
+/** On a different member, in a different project, and in the same pool and network. */
+async function addUnrelated(from: number, to: number): Promise<void> {
+  const project = "(SELECT id FROM projects WHERE name = 'theirs')";
+  await slice.store.transaction(async (tx) => {
+    for (const statement of cloneStatements({ model: 'model', from, to, project, node: '2' })) tx.run(statement);
+  });
+  await slice.get(OwnInstances).caughtUp();
+  await slice.get(DescriptionKeeper).settled();
+}
+
+beforeAll(async () => {
+  counter = new StepCounter();
+  slice = await DaemonSlice.start();
+  world = await AccessWorld.make(slice);
+  // OpenFGA gets its tuples from a full pass, some time after a change.
+  await slice.ok('PATCH', '/1.0', { config: Object.fromEntries(Object.keys(world.openFga.config).map((key) => [key, ''])) });
+  await slice.becomeMember();
+  await slice.ok('POST', '/1.0/networks', {
+    name: 'mesh',
+    type: 'mesh',
+    config: { 'ipv4.address': '10.64.0.1/16', 'ipv6.address': 'none' },
+  });
+  const config = { 'snapshots.schedule': '0 3 29 2 *', 'healthcheck.command': 'true' };
+  const model = { name: 'model', source: { type: 'none' }, devices: DEVICES, config };
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/instances?project=theirs', model))).toBe('');
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/instances/model/snapshots?project=theirs', { name: 's' }))).toBe('');
+  await slice.store.transaction(async (tx) => {
+    tx.run(
+      "INSERT INTO nodes (id, name, description, address, schema, api_extensions, arch) SELECT 2, 'other', '', '127.0.0.2:1', schema, api_extensions, arch FROM nodes",
+    );
+  });
+}, 120_000);
+
+afterAll(async () => {
+  await world.close();
+  await slice.dispose();
+  counter.close();
+});
+
+test('a request about one object does not read more when the cluster has more unrelated instances', async () => {
+  await addUnrelated(0, FEW);
+  const few = await measure();
+  await addUnrelated(FEW, MANY);
+  const growing: Record<string, string[]> = {};
+  for (const [name, steps] of await measure()) {
+    const grows = (sql: string): boolean => (steps.get(sql) ?? 0) - (few.get(name)?.get(sql) ?? 0) > STEPS_MORE_MAX;
+    const statements = [...steps.keys()].filter((sql) => grows(sql) && !AUDIT_RECORDS.test(sql));
+    if (statements.length > 0) growing[name] = statements;
+  }
+  expect(READS.length).toBeGreaterThan(40);
+  expect(growing).toEqual(GROWING);
+}, 600_000);
