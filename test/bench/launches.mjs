@@ -2,26 +2,23 @@
  * `npm run bench:launches [-- COUNT]`: many launches, and the first scrape after a minute at rest, beside stock Incus 7.0.2 and
  * release 0.3.0. Each daemon has the host to itself. It only prints.
  */
-import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { stockClient70, stockDaemon70 } from '../../tools/debian.mjs';
 import { root } from '../../tools/test/place.mjs';
 import { Daemon, timed } from './bench-daemon.mjs';
 import { launch, prepareLaunches } from './full-server.mjs';
+import { useOurSqlite } from './released-sqlite.mjs';
 import { conditionsWhenQuiet } from './result-files.mjs';
 
 const REST_MS = 60_000;
-const SQLITE = 'node_modules/better-sqlite3/build/Release/better_sqlite3.node';
 
 const [released, count = '200'] = process.argv.slice(2);
 const cache = process.env.INCUS_TEST_CACHE ?? '/var/cache/incus-ts-tests';
 const [stockDaemon, stockClient] = [stockDaemon70(cache), stockClient70(cache)];
 if (!released) throw new Error('Use "npm run bench:launches"');
 if (stockDaemon === undefined || stockClient === undefined) throw new Error('Run: node tools/test/prepare.mjs "stock daemon 7.0"');
-// The release may have been built for a different Node.
-execFileSync('mount', ['--no-mtab', '--bind', join(root, SQLITE), join(released, SQLITE)]);
-process.once('exit', () => execFileSync('umount', ['--no-mtab', '--lazy', join(released, SQLITE)]));
+useOurSqlite(released);
 
 console.log(await conditionsWhenQuiet());
 const ours = await measure(new Daemon('ours', join(root, 'bin/incusd'), join(root, 'bin/incus'), '', '10.119.0'), REST_MS);
