@@ -14,6 +14,7 @@ import { rootVolumeOf } from '../core/root-volume.js';
 import { InstanceDevices } from '../devices/instance-devices.js';
 import { DiskSizes } from '../guest/disk-sizes.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
+import { delayedDiskOptions } from '../devices/disk/delayed-options.js';
 
 /**
  * Makes the host follow a changed configuration: the reservations of devices, the size of the root volume and, if the instance runs,
@@ -81,11 +82,12 @@ export class LiveUpdate {
     await held.release(after);
   }
 
-  /** Why limits that a change has given a running instance have no effect. */
+  /** Why limits that a change has given a running instance have no effect, or none yet. */
   newlyIgnored(before: InstanceRecord, after: InstanceRecord): string[] {
     const driver = this.runtime.isRunning(before.id) ? this.runtime.driver(before.type) : undefined;
     const known = driver?.ignoredLimits?.(before.expandedConfig) ?? [];
-    return driver?.ignoredLimits?.(after.expandedConfig).filter((text) => !known.includes(text)) ?? [];
+    const ignored = driver?.ignoredLimits?.(after.expandedConfig).filter((text) => !known.includes(text)) ?? [];
+    return driver?.type === 'container' ? [...ignored, ...delayedDiskOptions(before.expandedDevices, after.expandedDevices)] : ignored;
   }
 
   /** Renders the devices of a running instance again, after something changed that they depend on: an ACL, or hardware of the host. */
