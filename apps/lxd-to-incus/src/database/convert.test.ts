@@ -70,6 +70,17 @@ test('a VM of LXD keeps its hardware and its PCI ports', () => {
   expect(keys).toEqual(['lxd', '6'].map((value) => ({ id: 8, value })));
 });
 
+test('a server with a disk from the host keeps showing later mounts', () => {
+  const disk = `CREATE TABLE instances_devices (id INTEGER PRIMARY KEY, instance_id INTEGER, name TEXT, type INTEGER);
+    INSERT INTO instances_devices VALUES (1, 7, 'media', 2);
+    CREATE TABLE instances_devices_config (id INTEGER PRIMARY KEY, instance_device_id INTEGER, key TEXT, value TEXT);
+    INSERT INTO instances_devices_config VALUES (1, 1, 'source', '/mnt'), (2, 1, 'path', '/media');`;
+  const { taken } = converted(LXD_4 + disk, '4.0.7');
+  const setting = taken.get("SELECT value FROM config WHERE key = 'instances.disk.later_mounts'");
+  taken.close();
+  expect(setting).toEqual({ value: 'true' });
+});
+
 test('rows of LXD 4.0 get what later versions added', () => {
   const { taken, said } = converted(LXD_4, '4.0.9');
   expect(taken.all('SELECT id, name, creation_date, last_use_date, expiry_date, description FROM instances')).toEqual([

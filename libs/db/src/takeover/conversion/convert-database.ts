@@ -49,6 +49,7 @@ export function convertDatabase(
     keepVmHardware(taken, source, server);
     adjustPaths(taken, server.dir, dir);
     adjustProjects(taken);
+    keepLaterMounts(taken);
     forgetShifts(taken);
     taken.run(`UPDATE storage_volumes AS v SET node_id = ${MEMBER_OF_VOLUME} WHERE node_id IS NULL`);
     fillLists(taken);
@@ -72,6 +73,13 @@ function withoutPlace(source: SourceDatabase): Finding[] {
 function keepDomains(taken: Connection): void {
   taken.run(`INSERT INTO networks_config (network_id, key, value) SELECT id, 'dns.domain', 'lxd' FROM networks
     WHERE type IN (0, 3) AND id NOT IN (SELECT network_id FROM networks_config WHERE key = 'dns.domain')`);
+}
+
+/** In Incus and LXD, a disk shows what the host mounts below its source later, although its default propagation is `private`. */
+function keepLaterMounts(taken: Connection): void {
+  const hasHostPath = (table: string): string => `EXISTS (SELECT 1 FROM ${table} WHERE key = 'source' AND value GLOB '/*')`;
+  taken.run(`INSERT INTO config (key, value) SELECT 'instances.disk.later_mounts', 'true'
+    WHERE ${hasHostPath('instances_devices_config')} OR ${hasHostPath('profiles_devices_config')}`);
 }
 
 /** A role of Incus 7.0. */
