@@ -42,6 +42,12 @@ async function withMounts(moment: string, plain: ContainerSpec, mounts: MountSpe
   return async (script) => (await run(spec, handle, script)).stdout;
 }
 
+async function restartDriver(): Promise<void> {
+  await bed.driver.close();
+  bed.driver = newDriver();
+  await bed.driver.open(events);
+}
+
 const MOMENTS = ['at the start', 'while it runs'];
 
 when('the mounts of containers', () => {
@@ -189,14 +195,37 @@ when('the mounts of containers', () => {
     expect(spawnSync('mountpoint', ['-q', join(devicesOf(plain), 'stage')]).status).not.toBe(0);
   });
 
+  test('the next daemon removes the stage of a container that runs', async () => {
+    const spec = specOf('adopted');
+    await start(spec);
+    hostCommand('mount', '--mkdir', '-t', 'tmpfs', 'tmpfs', join(devicesOf(spec), 'stage'));
+    hostCommand('mount', '--mkdir', '--bind', hostDirectory('kept'), join(devicesOf(spec), 'stage/0'));
+    await restartDriver();
+    await bed.driver.recover(spec);
+    expect(await mountPointsBelow(bed.base)).toEqual([]);
+  });
+
+  test("a recursive disk above the pools does not keep the host's mounts busy", async () => {
+    const pools = join(bed.base, 'storage-pools');
+    hostCommand('mount', '--mkdir', '--make-shared', '-t', 'tmpfs', 'tmpfs', pools);
+    hostCommand('mount', '--mkdir', '-t', 'tmpfs', 'tmpfs', join(pools, 'pool'));
+    const inside = await withMounts('at the start', specOf('above'), [disk('host', bed.base, { recursive: true, readonly: true })]);
+    expect(await inside('grep -c /mnt/host/storage-pools/pool /proc/mounts')).toBe('1');
+    hostCommand('umount', join(pools, 'pool'));
+    expect(await inside('grep -c /mnt/host/storage-pools/pool /proc/mounts')).toBe('0');
+  });
+
+  test('a hook in raw.lxc can write to the root', async () => {
+    const config = { 'raw.lxc': `lxc.hook.pre-start = sh -c 'echo hooked >"\${LXC_ROOTFS_PATH#dir:}/by-hook"'` };
+    expect(await (await withMounts('at the start', specOf('hooked', { config }), []))('cat /by-hook')).toBe('hooked');
+  });
+
   test('the next daemon knows which containers have the mounts of an older release', async () => {
     const specs = [specOf('former', { id: 7 }), specOf('staged', { id: 8 })] as const;
     for (const spec of specs) await start(spec);
     const config = join(bed.base, 'run', specs[0].key, 'lxc.conf');
     writeFileSync(config, readFileSync(config, 'utf8').replace('/stage/0 ', '/credentials.mount '));
-    await bed.driver.close();
-    bed.driver = newDriver();
-    await bed.driver.open(events);
+    await restartDriver();
     for (const spec of specs) await bed.driver.recover(spec);
     expect(bed.driver.withFormerMounts?.()).toEqual([7]);
   });

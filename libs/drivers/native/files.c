@@ -92,7 +92,8 @@ static void enter_running(pid_t pid, unsigned long long start_time, char **group
 		become_memory_copy(argv);
 	if (groups != NULL)
 		prepare_writer(&task, groups);
-	if (leave_session_keyring() < 0)
+	/* This process runs no code of the guest, so a full quota of keys need not stop a transfer. */
+	if (leave_session_keyring() < 0 && errno != EDQUOT)
 		fail(KEYRING_STEP);
 	profile = open_profile(&confinement);
 	task_join(&task, namespaces & (CLONE_NEWUSER | CLONE_NEWNS), 0, 0);

@@ -76,7 +76,12 @@ void set_mount_options(int tree, const struct mount_options *options, const char
 {
 	struct mount_attr attributes = { .attr_set = options->set, .attr_clr = options->clear, .propagation = options->propagation };
 
-	if (set_attributes(tree, attributes) < 0)
+	if (set_attributes(tree, attributes) == 0)
+		return;
+	/* Where the daemon runs in an unprivileged container, the kernel has locked the modes of access times. They restrict nothing. */
+	attributes.attr_set &= ~(uint64_t)(MOUNT_ATTR__ATIME | MOUNT_ATTR_NODIRATIME);
+	attributes.attr_clr = 0;
+	if (errno != EPERM || set_attributes(tree, attributes) < 0)
 		fail("set the options of %s", name);
 }
 

@@ -116,7 +116,7 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
     "Domains whose routes get certificates from the cluster's CA instead of ACME, separated by commas. Names such as `.internal` and `.lan` always do.",
 
   'instances.disk.later_mounts':
-    'A container that starts with an unrestricted disk without `propagation` sees [later mounts of the host](../storage/container-disks.md#mounts-below-the-source) in it. An upgrade from 0.4.0 or older sets it.',
+    'A container that starts with an unrestricted disk without `propagation` sees [later mounts of the host](../storage/container-disks.md#mounts-below-the-source) in it. An upgrade from 0.4.0 or older sets it, and so can a takeover.',
   'instances.lxcfs.per_instance':
     'Gives each container [its own lxcfs process](../instances/instance-settings.md#lxcfs), from its next start on.',
   'instances.nic.host_name': 'Host-side interface names of NICs: `random`, or `mac` for names made from the MAC address.',

@@ -27,7 +27,7 @@ interface Link {
   readonly uid: number;
 }
 
-const isWithin = (path: string, directory: string): boolean => `${path}/`.startsWith(join(directory, '/'));
+export const isWithin = (path: string, directory: string): boolean => `${path}/`.startsWith(join(directory, '/'));
 
 /**
  * Follows the links of a disk's source. The end of the path may be missing.

@@ -3,12 +3,12 @@ import { dirname, join, relative } from 'node:path';
 import { faultFrom } from '@incus/base/fault.js';
 import { withoutIdmappedMounts } from '../../host/disks/idmapped-mounts.js';
 import { ifPresent } from '../../host/files/if-present.js';
-import { type GuestDirectory, type GuestReach, resolveSource } from '../guest-links.js';
+import { type GuestDirectory, type GuestReach, isWithin, resolveSource } from '../guest-links.js';
 import { type IdRange, largestRange, rootOf } from '../spec/id-range.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import type { Subdirectory } from '../spec/made-source.js';
 import type { MountSpec } from '../spec/mount.js';
-import { stat } from '../../host/lanes/files.js';
+import { realpath, stat } from '../../host/lanes/files.js';
 import { isLaneFault } from '../../host/lanes/lane.js';
 import { isInDev } from './device-access.js';
 import type { LxcPaths } from './lxc-start.js';
@@ -20,7 +20,7 @@ type Container = Pick<ContainerSpec, 'idmap' | 'mounts' | 'rootfsPath'>;
 /** Follows the links of a source, and creates a missing one. @returns The mount to stage. @throws Fault naming the device */
 export async function withHostPath(paths: LxcPaths, container: Container, given: MountSpec): Promise<CheckedMount> {
   try {
-    const mount = await withoutLinks(container, given);
+    const mount = await withoutPinning(paths, await withoutLinks(container, given));
     if (mount.createsSource === true) await createSource(paths.sidecarPath, container, mount);
     return confinementOf(mount) !== undefined || isInDev(mount.source) ? { ...mount, shiftsIfPossible: false } : mount;
   } catch (error) {
@@ -34,6 +34,17 @@ async function withoutLinks(container: Container, mount: MountSpec): Promise<Che
   if (made.kind !== 'filesystem') return mount;
   const allowed = made.within === undefined || isInDev(made.within) ? [] : [{ path: made.within, isGuest: anyUser }];
   return { ...mount, made: { ...made, blockDevice: await resolveSource(made.blockDevice, reachOf(container, allowed)) } };
+}
+
+/**
+ * A private copy of the pools' mounts would keep them busy, because the host's unmounts do not reach it. So, as in Docker, a recursive
+ * disk that has them is a slave by default.
+ */
+async function withoutPinning({ devicesDir }: LxcPaths, mount: CheckedMount): Promise<CheckedMount> {
+  if (mount.made !== undefined || !optionsOf(mount).isRecursive) return mount;
+  const pools = join(await realpath(dirname(devicesDir)), 'storage-pools');
+  const hasPools = isWithin(pools, mount.source) || dirname(mount.source) === pools;
+  return hasPools ? { ...mount, options: ['slave', ...mount.options] } : mount;
 }
 
 const anyUser = (): boolean => true;

@@ -227,9 +227,12 @@ export class LxcDriver
   }
 
   async recover(ref: InstanceRef): Promise<InstanceHandle | undefined> {
+    const isKnown = this.running.watched.has(ref.key);
     const container = await this.running.find(ref);
-    if (container !== undefined) container.id = ref.id;
-    return container === undefined ? undefined : { pid: container.record.init.pid };
+    if (container === undefined) return undefined;
+    container.id = ref.id;
+    if (!isKnown) await this.sources.removeStaged(ref.key);
+    return { pid: container.record.init.pid };
   }
 
   async requestShutdown(spec: ContainerSpec): Promise<void> {

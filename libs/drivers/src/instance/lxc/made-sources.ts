@@ -13,6 +13,9 @@ import { chmod, chown, isPresent, lstat, mkdir, readdir, rm, rmdir, stat } from 
 import { mountTmpfs } from './tmpfs-mounts.js';
 import { openCreating } from './volume-directories.js';
 
+/** What an instance's directory has only until the container has got its mounts. */
+const STAGED_NAMES = /^(stage$|application\.(files|shm)$|(disk|lower|upper)\.)/;
+
 /** Creates the sources of mounts on the host, in a directory for each instance below `devices`. */
 export class MadeSources {
   constructor(
@@ -51,6 +54,12 @@ export class MadeSources {
    */
   async withPresent(key: string, mounts: readonly MountSpec[]): Promise<MountSpec[]> {
     return [...mounts.filter(({ made }) => made?.kind !== 'node'), ...withShadows(await madeNodes(join(this.devicesDir, key)))];
+  }
+
+  /** Removes the mounts that a daemon has left when it died during a start or a hotplug. They would keep their volumes busy. */
+  async removeStaged(key: string): Promise<void> {
+    const directory = join(this.devicesDir, key);
+    for (const name of await namesIn(directory)) if (STAGED_NAMES.test(name)) await unstage(join(directory, name));
   }
 
   /** Call when the container has stopped. Safe to repeat. */

@@ -18,19 +18,26 @@ const hasRawKey = ({ config }: ContainerSpec, keys: RegExp): boolean =>
 const needsWritableSetup = (spec: ContainerSpec): boolean =>
   isTrue(spec.config['nvidia.runtime']) || hasRawKey(spec, /^lxc\.(mount\.(entry|fstab)|hook\.(pre-mount|mount|autodev|start))$/);
 
-/** The root disk as a mount to stage. @returns Undefined if `raw.lxc` says how LXC mounts the root. */
+/** Hooks and mount entries may rely on the root's own path, which LXC gives them unless the root is staged. */
+const RAW_ROOT_USERS = /^lxc\.(mount\.(entry|fstab)|hook\..*)$/;
+
+/** The root disk as a mount to stage. @returns Undefined if LXC mounts the root by itself, because `raw.lxc` depends on that. */
 export function rootMountOf(spec: ContainerSpec): MountSpec | undefined {
+  const readonly = spec.rootReadonly || (spec.init.application?.readonlyRoot === true && !needsWritableSetup(spec));
+  const options = spec.rootOptions ?? [];
+  const isPlain = !readonly && options.length === 0;
+  const isLeftToLxc = hasRawKey(spec, /^lxc\.rootfs\.(path|options)$/) || (isPlain && hasRawKey(spec, RAW_ROOT_USERS));
   // LXC 6.0 maps the owners of a root file system only for a new user namespace.
-  if (hasRawKey(spec, /^lxc\.rootfs\.(path|options)$/) && !sharesUsers(spec)) return undefined;
+  if (isLeftToLxc && !sharesUsers(spec)) return undefined;
   return {
     device: 'root',
     source: spec.rootfsPath,
     target: '/',
-    readonly: spec.rootReadonly || (spec.init.application?.readonlyRoot === true && !needsWritableSetup(spec)),
+    readonly,
     recursive: true,
     isFile: false,
     idmapped: true,
-    options: spec.rootOptions ?? [],
+    options,
   };
 }
 
