@@ -198,8 +198,7 @@ when('the mounts of containers', () => {
   test('the next daemon removes the stage of a container that runs', async () => {
     const spec = specOf('adopted');
     await start(spec);
-    hostCommand('mount', '--mkdir', '-t', 'tmpfs', 'tmpfs', join(devicesOf(spec), 'stage'));
-    hostCommand('mount', '--mkdir', '--bind', hostDirectory('kept'), join(devicesOf(spec), 'stage/0'));
+    hostCommand(SIDECAR, 'stage-all', join(devicesOf(spec), 'stage'), '0', '0', '', '', hostDirectory('kept'), '', '', '', '0');
     await restartDriver();
     await bed.driver.recover(spec);
     expect(await mountPointsBelow(bed.base)).toEqual([]);
@@ -218,6 +217,34 @@ when('the mounts of containers', () => {
   test('a hook in raw.lxc can write to the root', async () => {
     const config = { 'raw.lxc': `lxc.hook.pre-start = sh -c 'echo hooked >"\${LXC_ROOTFS_PATH#dir:}/by-hook"'` };
     expect(await (await withMounts('at the start', specOf('hooked', { config }), []))('cat /by-hook')).toBe('hooked');
+  });
+
+  test('a hook in raw.lxc can mount the source of a restricted disk', async () => {
+    const source = hostDirectory();
+    const config = { 'raw.lxc': `lxc.hook.pre-start = sh -c 'mount -t tmpfs tmpfs ${source} && touch ${source}/file'` };
+    const plain = specOf('mounting', { config });
+    const made = { kind: 'tmpfs', bytes: undefined, defaults: { uid: 0, gid: 0, mode: 0o777 }, chosen: {} } as const;
+    const mounts = [disk('data', source, { readonly: true }), disk('memory', join(devicesOf(plain), 'disk.memory'), { made })];
+    const inside = await withMounts('at the start', plain, mounts);
+    expect(await inside('mount -o remount,bind,rw /mnt/data; touch /mnt/data/new; ls /mnt/data')).toBe('file');
+    expect(await inside('stat -f -c %T /mnt/memory')).toBe('tmpfs');
+    expect(await mountPointsBelow(bed.base)).toEqual([source]);
+  });
+
+  test('a read-only root has its own options and those of raw.lxc', async () => {
+    const config = { 'raw.lxc': 'lxc.rootfs.options = idmap=container,noatime' };
+    const inside = await withMounts('at the start', specOf('both', { config, rootReadonly: true, rootOptions: ['nosuid'] }), []);
+    expect(await inside('grep " / " /proc/mounts')).toContain(' ro,nosuid,noatime,');
+  });
+
+  test('a bind of Compose shows later mounts, and keeps no unmounted disk busy', async () => {
+    const top = hostDirectory();
+    hostCommand('mount', '--make-shared', '-t', 'tmpfs', 'tmpfs', top);
+    hostCommand('mount', '--mkdir', '-t', 'tmpfs', 'tmpfs', join(top, 'former'));
+    const inside = await withMounts('at the start', specOf('bind'), [disk('top', top, { recursive: true, shiftsIfPossible: true })]);
+    hostCommand('umount', join(top, 'former'));
+    hostCommand('mount', '--mkdir', '-t', 'tmpfs', 'tmpfs', join(top, 'later'));
+    expect(await inside('grep -o "/mnt/top/[a-z]*" /proc/mounts')).toBe('/mnt/top/later');
   });
 
   test('the next daemon knows which containers have the mounts of an older release', async () => {

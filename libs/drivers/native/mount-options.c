@@ -85,9 +85,14 @@ void set_mount_options(int tree, const struct mount_options *options, const char
 		fail("set the options of %s", name);
 }
 
+bool try_to_map_mount(int tree, int userns)
+{
+	return set_attributes(tree, (struct mount_attr){ .attr_set = MOUNT_ATTR_IDMAP, .userns_fd = (uint64_t)userns }) == 0;
+}
+
 void map_mount(int tree, int userns, bool is_optional, const char *name)
 {
-	if (set_attributes(tree, (struct mount_attr){ .attr_set = MOUNT_ATTR_IDMAP, .userns_fd = (uint64_t)userns }) == 0)
+	if (try_to_map_mount(tree, userns))
 		return;
 	bool is_unsupported = errno == EINVAL || errno == EOPNOTSUPP;
 

@@ -18,5 +18,7 @@ struct mount_options parse_mount_options(char *text);
 void set_mount_options(int tree, const struct mount_options *options, const char *name);
 /* Shows the owners on disk as the same numbers inside the user namespace. */
 void map_mount(int tree, int userns, bool is_optional, const char *name);
+/* Maps all mounts of the tree, or none. */
+bool try_to_map_mount(int tree, int userns);
 
 #endif

@@ -13,7 +13,7 @@
  * An empty PATH means DIRECTORY itself, which may then be a file. OPTIONS are those of mount-options.c. USERNS is empty, "maps" for the
  * two maps (see idmap.c), the path of a user namespace, or the PID of a container's process 1.
  * COUNT mount points below the source follow, parents first. They are mapped
- * one by one, because the kernel maps a recursive mount only if all its file systems can be mapped.
+ * one by one if necessary, because the kernel maps a recursive mount only if all its file systems can be mapped.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -131,6 +131,23 @@ static void add_mount(const struct source *source, const char *path)
 	close(to);
 }
 
+/* The better way, because an unmount of the host does not reach a mount that add_mount has attached. */
+static bool copy_as_a_whole(struct source *source)
+{
+	int tree = copy_of(source->fd, true);
+
+	if (tree < 0)
+		return false;
+	set_mount_options(tree, &source->options, source->directory);
+	if (!try_to_map_mount(tree, source->userns)) {
+		close(tree);
+		return false;
+	}
+	source->tree = tree;
+	source->below_count = 0;
+	return true;
+}
+
 int command_stage(int argc, char **argv)
 {
 	if (argc != 5 || argv[3][0] == '\0') {
@@ -223,6 +240,8 @@ int command_stage_all(int argc, char **argv)
 
 		dprintf(STDOUT_FILENO, "%d\n", i);
 		source->fd = open_source(source->directory, source->path, source->options.is_exact);
+		if (source->below_count > 0 && copy_as_a_whole(source))
+			continue;
 		source->tree = copy_of(source->fd, source->options.is_recursive);
 		if (source->tree < 0)
 			fail("open %s", source->directory);

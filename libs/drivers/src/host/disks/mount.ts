@@ -34,9 +34,25 @@ export async function readMounts(): Promise<MountEntry[]> {
 
 /** Mount points at or below `path`, in the order in which they come off. */
 export async function mountPointsBelow(path: string): Promise<string[]> {
-  const points = (await readMounts()).map((entry) => entry.mountPoint);
-  // Later mounts cover earlier ones, so the newest comes off first.
-  return points.filter((point) => point === path || point.startsWith(`${path}/`)).reverse();
+  const below = (await readMounts()).filter(({ mountPoint }) => mountPoint === path || mountPoint.startsWith(`${path}/`));
+  return inUnmountOrder(below).map(({ mountPoint }) => mountPoint);
+}
+
+/**
+ * A mount comes off after those on it. Of two mounts on the same parent, the one with the shorter path may cover the other.
+ * The order of the table does not tell: Linux 6.8 lists a mount by when it was created, not by when it was attached.
+ */
+export function inUnmountOrder<Mount extends Pick<MountEntry, 'id' | 'parentId' | 'mountPoint'>>(mounts: readonly Mount[]): Mount[] {
+  const ids = new Set(mounts.map(({ id }) => id));
+  const children = new Map<number | 'top', Mount[]>();
+  for (const mount of mounts.toReversed().sort((a, b) => a.mountPoint.length - b.mountPoint.length)) {
+    const parent = ids.has(mount.parentId) && mount.parentId !== mount.id ? mount.parentId : 'top';
+    const siblings = children.get(parent) ?? [];
+    siblings.push(mount);
+    children.set(parent, siblings);
+  }
+  const on = (parent: number | 'top'): Mount[] => (children.get(parent) ?? []).flatMap((mount) => [...on(mount.id), mount]);
+  return on('top');
 }
 
 /** Takes off everything at or below `path`; what is in use goes when its last user does. */

@@ -50,6 +50,8 @@ export interface LxcFiles {
   readonly seccompProfile: string | undefined;
   /** Whether a supervisor answers calls of that policy. */
   readonly isIntercepted?: boolean;
+  /** Holds the `stageCommand` of the spec, whose words have line breaks. */
+  readonly stageScript?: string;
 }
 
 export interface LxcConfigInput {
@@ -120,10 +122,12 @@ export function renderLxcConfig(input: LxcConfigInput): string {
     ...(spec.nics.length === 0 && spec.init.application !== undefined && spec.sharedNetwork === undefined ? LOOPBACK_ONLY : []),
     ...sharedNetworkLines(spec),
   ];
-  const text = lines.map(([key, value]) => `${oneLine('a key', key)} = ${oneLine(key, value)}\n`).join('');
-  const raw = spec.config['raw.lxc'];
-  return raw === undefined || raw === '' ? text : `${text}${rawLines(raw)}\n`;
+  const last: Line[] = files.stageScript === undefined ? [] : [['lxc.hook.pre-start', `sh ${shellWord(files.stageScript)}`]];
+  return `${textOf(lines)}${rawLines(spec)}${textOf(last)}`;
 }
+
+const textOf = (lines: readonly Line[]): string =>
+  lines.map(([key, value]) => `${oneLine('a key', key)} = ${oneLine(key, value)}\n`).join('');
 
 /** A line break inside a value would let it set any other option, hooks on the host included. */
 function oneLine(key: string, value: string): string {
@@ -268,11 +272,13 @@ function limitLines({ host, limits, cpuset }: LxcConfigInput): Line[] {
   return lines;
 }
 
+/** A staged root has its options. LXC's remount for `ro` would also change the mode of access times, which the kernel has locked. */
 function rootLines(spec: ContainerSpec): Line[] {
-  const options = [...(spec.rootReadonly ? ['ro'] : []), ...(spec.privileged || spec.isRootStaged === true ? [] : ['idmap=container'])];
   const lines: Line[] = [['lxc.rootfs.path', `dir:${spec.rootfsPath}`]];
-  if (options.length > 0) lines.push(['lxc.rootfs.options', options.join(',')]);
-  return lines;
+  if (spec.isRootStaged === true) return lines;
+  const { flags } = parseMountOptions([...(spec.rootOptions ?? []), ...(spec.rootReadonly ? ['ro'] : [])]);
+  const options = [...flags, ...(spec.privileged ? [] : ['idmap=container'])];
+  return options.length === 0 ? lines : [...lines, ['lxc.rootfs.options', options.join(',')]];
 }
 
 /** One line of LXC's fstab syntax. A staged source has its flags, its ID map and the mounts below it already. */
@@ -383,6 +389,13 @@ export function parseRawLxc(raw: string): (readonly [key: string, value: string]
   return entries;
 }
 
+export const hasRawKey = ({ config }: Pick<ContainerSpec, 'config'>, keys: RegExp): boolean =>
+  parseRawLxc(config['raw.lxc'] ?? '').some(([key]) => keys.test(key));
+
+/** The words of `lxc.rootfs.options` in `raw.lxc`. */
+export const rawRootOptions = ({ config }: Pick<ContainerSpec, 'config'>): string[] =>
+  parseRawLxc(config['raw.lxc'] ?? '').flatMap(([key, value]) => (key === 'lxc.rootfs.options' ? value.split(',') : []));
+
 /** Refuses keys that would take the container out of the daemon's control. @throws Fault `invalid` */
 export function validateRawLxc(raw: string): void {
   for (const [key] of parseRawLxc(raw)) {
@@ -398,7 +411,9 @@ export function validateRawLxc(raw: string): void {
   }
 }
 
-function rawLines(raw: string): string {
+function rawLines({ config, isRootStaged }: ContainerSpec): string {
+  const raw = config['raw.lxc'] ?? '';
+  if (raw === '') return '';
   validateRawLxc(raw);
-  return raw.trimEnd();
+  return `${(isRootStaged === true ? raw.replace(/^[\t ]*lxc\.rootfs\.options[\t ]*=.*$/gim, '') : raw).trimEnd()}\n`;
 }

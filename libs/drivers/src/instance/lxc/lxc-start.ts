@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
+import { shellCommand } from '@incus/base/shell-command.js';
 import { run } from '../../host/programs/process.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import { startCommands } from '../nics/host-interface.js';
@@ -166,7 +167,8 @@ async function prepareLogs(paths: LxcPaths, files: InstanceFiles, spec: Containe
 }
 
 async function prepareFiles(paths: LxcPaths, facts: HostFacts, spec: ContainerSpec): Promise<InstanceFiles> {
-  const files = filesOf(paths, spec.key);
+  const usual = filesOf(paths, spec.key);
+  const files = spec.stageCommand === undefined ? usual : { ...usual, stageScript: join(usual.dir, 'stage.sh') };
   const wanted = spec.privileged ? [] : interceptionRules(spec.config);
   const rules = wanted.length > 0 && lackOfInterception() === undefined ? wanted : [];
   const profile = seccompProfile(spec.config, spec.architecture, rules, facts.hiddenCalls);
@@ -184,6 +186,8 @@ async function prepareFiles(paths: LxcPaths, facts: HostFacts, spec: ContainerSp
   if (policy !== undefined) changes.push(change.writeFile(files.interceptPolicy, policy, { mode: 0o600 }));
   if (profile !== undefined && files.seccompProfile !== undefined)
     changes.push(change.writeFile(files.seccompProfile, profile, { mode: 0o600 }));
+  if (spec.stageCommand !== undefined && files.stageScript !== undefined)
+    changes.push(change.writeFile(files.stageScript, `exec ${shellCommand(...spec.stageCommand)}\n`, { mode: 0o600 }));
   await runStep(...changes, change.mkdir(paths.lxcPath, { recursive: true, mode: 0o711 }));
   // Only the container's root passes through, and it does so as the host's root: LXC opens the tree before it drops ids.
   // A full volume may refuse even a change to the same mode.

@@ -26,6 +26,8 @@ export interface Receiver {
   readonly idmap: readonly IdRange[];
   /** Process 1 of a running container. Its map counts instead of `idmap`, which may be that of the next start. */
   readonly pid?: number;
+  /** It runs the command that stages the mounts once more. */
+  readonly stagesAgain?: boolean;
 }
 
 /** A mount whose source has passed `withHostPath`, or belongs to the daemon. */
@@ -46,46 +48,52 @@ export function sidecarWords({ flags, accessTimes, isRecursive }: MountOptions, 
 }
 
 /**
- * Calls `use` with the mounts in the same order, each with its staged source. After a crash, `MadeSources.removeAll` cleans up.
+ * Calls `use` with the mounts in the same order, each with its staged source, and with the command that has staged them. After a crash, `MadeSources.removeAll` cleans up.
  * @throws Fault naming the device
  */
 export async function withStagedMounts<T>(
   paths: LxcPaths,
   receiver: Receiver,
   mounts: readonly CheckedMount[],
-  use: (staged: MountSpec[]) => Promise<T>,
+  use: (staged: MountSpec[], command: readonly string[]) => Promise<T>,
 ): Promise<T> {
   const directory = join(paths.devicesDir, receiver.key);
   const base = join(directory, STAGE);
   const sources = new MadeSources(paths.devicesDir, paths.sidecarPath);
   await mkdir(directory, { recursive: true, mode: 0o711 });
+  const dropSources = async (): Promise<void> => {
+    for (const mount of mounts) await sources.staged(mount);
+  };
+  let command: readonly string[];
   try {
     for (const mount of mounts) await sources.make(mount);
-    await stage(paths.sidecarPath, base, receiver, mounts);
+    command = await stage(paths.sidecarPath, base, receiver, mounts);
   } catch (error) {
     await unmountBelow(base);
     await ifPresent(rmdir(base));
+    await dropSources();
     throw error;
-  } finally {
-    for (const mount of mounts) await sources.staged(mount);
   }
+  const staged = mounts.map((mount, index) => ({ ...mount, source: join(base, String(index)) }));
   try {
-    return await use(mounts.map((mount, index) => ({ ...mount, source: join(base, String(index)) })));
+    if (receiver.stagesAgain !== true) await dropSources();
+    return await use(staged, command);
   } finally {
     await unmountFileSystem(base);
     await rmdir(base);
+    if (receiver.stagesAgain === true) await dropSources();
   }
 }
 
-async function stage(sidecarPath: string, base: string, receiver: Receiver, mounts: readonly CheckedMount[]): Promise<void> {
+/** @returns The command that it has run. */
+async function stage(sidecarPath: string, base: string, receiver: Receiver, mounts: readonly CheckedMount[]): Promise<readonly string[]> {
   const { idmap, pid } = receiver;
   const owner = pid === undefined ? stagingOwner(idmap) : [0, 0];
   const maps = [idMapText(idmap, 'uid'), idMapText(idmap, 'gid')];
   const sources = await Promise.all(mounts.map((mount) => sourceWords(mount, receiver)));
-  const { exitCode, stdout, stderr } = await run([sidecarPath, 'stage-all', base, ...owner.map(String), ...maps, ...sources.flat()], {
-    timeoutMs: STAGE_WAIT_MS,
-  });
-  if (exitCode === 0) return;
+  const command = [sidecarPath, 'stage-all', base, ...owner.map(String), ...maps, ...sources.flat()] as const;
+  const { exitCode, stdout, stderr } = await run(command, { timeoutMs: STAGE_WAIT_MS });
+  if (exitCode === 0) return command;
   const failed = mounts[Number(stdout.trim().split('\n').at(-1))];
   throw new Fault('invalid', `Failed to start device "${failed?.device ?? ''}": ${stderr.trim() || `exit status ${exitCode}`}`);
 }

@@ -2,14 +2,11 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import { ConfinedTree } from '../../image/archive/confined-tree.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import { isBelow, type MountSpec } from '../spec/mount.js';
-import { parseRawLxc } from './lxc-config.js';
+import { hasRawKey, rawRootOptions } from './lxc-config.js';
 import { sharesUsers } from './shared-network.js';
 
 /** LXC mounts file systems of its own there. */
 const KERNEL_DIRECTORIES = ['/dev', '/proc', '/sys'];
-
-const hasRawKey = ({ config }: ContainerSpec, keys: RegExp): boolean =>
-  parseRawLxc(config['raw.lxc'] ?? '').some(([key]) => keys.test(key));
 
 /**
  * Whether something writes to the root while LXC sets the container up. Then `oci.readonly` takes effect only in our init, and the
@@ -19,14 +16,14 @@ const needsWritableSetup = (spec: ContainerSpec): boolean =>
   isTrue(spec.config['nvidia.runtime']) || hasRawKey(spec, /^lxc\.(mount\.(entry|fstab)|hook\.(pre-mount|mount|autodev|start))$/);
 
 /** Hooks and mount entries may rely on the root's own path, which LXC gives them unless the root is staged. */
-const RAW_ROOT_USERS = /^lxc\.(mount\.(entry|fstab)|hook\..*)$/;
+const RAW_ROOT_USERS = /^lxc\.(rootfs\.options|mount\.(entry|fstab)|hook\..*)$/;
 
 /** The root disk as a mount to stage. @returns Undefined if LXC mounts the root by itself, because `raw.lxc` depends on that. */
 export function rootMountOf(spec: ContainerSpec): MountSpec | undefined {
   const readonly = spec.rootReadonly || (spec.init.application?.readonlyRoot === true && !needsWritableSetup(spec));
   const options = spec.rootOptions ?? [];
   const isPlain = !readonly && options.length === 0;
-  const isLeftToLxc = hasRawKey(spec, /^lxc\.rootfs\.(path|options)$/) || (isPlain && hasRawKey(spec, RAW_ROOT_USERS));
+  const isLeftToLxc = hasRawKey(spec, /^lxc\.rootfs\.path$/) || (isPlain && hasRawKey(spec, RAW_ROOT_USERS));
   // LXC 6.0 maps the owners of a root file system only for a new user namespace.
   if (isLeftToLxc && !sharesUsers(spec)) return undefined;
   return {
@@ -37,7 +34,7 @@ export function rootMountOf(spec: ContainerSpec): MountSpec | undefined {
     recursive: true,
     isFile: false,
     idmapped: true,
-    options,
+    options: [...rawRootOptions(spec), ...options],
   };
 }
 

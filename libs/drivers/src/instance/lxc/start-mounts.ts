@@ -7,11 +7,14 @@ import { prepareApplication } from './application-start.js';
 import { CREDENTIALS_DIRECTORY, CredentialFiles } from './credential-files.js';
 import { withGivenFiles } from './given-files.js';
 import { withHostPath } from './host-paths.js';
-import { parseRawLxc } from './lxc-config.js';
+import { hasRawKey, parseRawLxc } from './lxc-config.js';
 import type { LxcPaths } from './lxc-start.js';
 import { type CheckedMount, optionsOf, withStagedMounts } from './mount-stage.js';
 import { mountsAtStart } from './mount-target.js';
 import { makeMountPoints, rootMountOf } from './root-mount.js';
+
+/** People mount the source of a disk in this hook, for example from NFS or LUKS. An included file may have one. */
+const MAY_MOUNT_SOURCES = /^lxc\.(hook\.pre-start|include)$/;
 
 /**
  * Calls `start` with the spec that LXC gets. It has the root, the devices and the daemon's own files as staged mounts, parents first.
@@ -25,19 +28,20 @@ export async function withStartMounts<T>(paths: LxcPaths, given: ContainerSpec, 
   return withGivenFiles(devices, given, async (files) => {
     const spec = await withOwnFiles(paths, { ...given, mounts: [credentials, ...disks, ...files] });
     const root = rootMountOf(given);
-    const receiver = { key: given.key, idmap: idmapAtStart(given) };
-    return withStagedMounts(paths, receiver, [...spec.mounts, ...(root === undefined ? [] : [root])], async (staged) => {
+    const receiver = { key: given.key, idmap: idmapAtStart(given), stagesAgain: hasRawKey(given, MAY_MOUNT_SOURCES) };
+    return withStagedMounts(paths, receiver, [...spec.mounts, ...(root === undefined ? [] : [root])], async (staged, stageCommand) => {
       const mounts = await mountsAtStart(given.rootfsPath, staged.slice(0, spec.mounts.length));
       if (given.rootReadonly || root?.readonly === true) await makeMountPoints(given, mounts);
-      return start({ ...spec, mounts, ...stagedRoot(staged[spec.mounts.length]) });
+      return start({ ...spec, mounts, ...stagedRoot(staged[spec.mounts.length]), ...(receiver.stagesAgain ? { stageCommand } : {}) });
     });
   });
 }
 
-/** A later mount would have none of the disk's restrictions. */
+/** A later mount would have none of the disk's restrictions. The binds of Compose have always followed the host. */
 function withDefaultPropagation({ showsLaterMounts }: ContainerSpec, mount: MountSpec): MountSpec {
   const isRestricted = [...optionsOf(mount).flags].some((flag) => flag !== 'nodiratime');
-  return showsLaterMounts === true && !isRestricted ? { ...mount, options: ['slave', ...mount.options] } : mount;
+  const follows = showsLaterMounts === true || (mount.shiftsIfPossible === true && mount.recursive);
+  return follows && !isRestricted ? { ...mount, options: ['slave', ...mount.options] } : mount;
 }
 
 const stagedRoot = (root: MountSpec | undefined): Partial<ContainerSpec> =>

@@ -46,6 +46,8 @@ export interface ContainerSpec extends CommonSpec {
   readonly rootOptions?: readonly string[];
   /** The driver sets it during a start: `rootfsPath` is a mount that has the root's flags and ID map already. */
   readonly isRootStaged?: true;
+  /** The driver sets it during a start: a command that stages the mounts again, after the hooks of `raw.lxc` have mounted their sources. */
+  readonly stageCommand?: readonly string[];
   /** Directories, files and device nodes. The driver mounts parents first. */
   readonly mounts: readonly MountSpec[];
   readonly nics: readonly NicSpec[];

@@ -7,6 +7,7 @@ export function hasRestrictedMounts({
   expandedConfig,
   expandedDevices,
 }: Pick<InstanceRecord, 'expandedConfig' | 'expandedDevices'>): boolean {
+  if (isTrue(expandedConfig['security.privileged'])) return false;
   const disks = Object.values(expandedDevices).filter(({ type }) => type === 'disk');
   return (
     isTrue(expandedConfig['oci.readonly']) ||
