@@ -2,11 +2,12 @@ import { Injectable } from '@nestjs/common';
 import { architectureId, architectureOf, supportedArchitectures } from '@incus/api/values/architecture.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { countInstancesByMember } from '@incus/db/repositories/cluster/cluster-groups.repository.js';
-import { listNetworks } from '@incus/db/repositories/networks/networks.repository.js';
+import { hasNetwork, listNetworks } from '@incus/db/repositories/networks/networks.repository.js';
 import { listNodes, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { poolsByMember } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { membersWarning } from '@incus/db/repositories/server/warnings.repository.js';
+import { sharedFact } from '@incus/db/store/shared-facts.js';
 import type { View } from '@incus/db/store/store.js';
 import type { Labelled } from '@incus/scheduler/layout.js';
 import { type Candidate, networkKey, type Wish } from '@incus/scheduler/placement.js';
@@ -27,6 +28,29 @@ interface Needs {
   readonly labelled: Labelled | undefined;
 }
 
+const instanceCounts = sharedFact(countInstancesByMember);
+const memberPools = sharedFact(poolsByMember);
+const knownPools = sharedFact((view: View): ReadonlySet<string> => new Set([...memberPools(view).values()].flatMap((names) => [...names])));
+const isNetwork = sharedFact(hasNetwork);
+
+/** By the name of the member. */
+const memberNetworks = sharedFact((view: View, self: string): ReadonlyMap<string, ReadonlySet<string>> => {
+  const networks = new Map<string, Set<string>>();
+  for (const { project, name, members } of listNetworks(view, self, undefined)) {
+    for (const member of members) {
+      if (member.state !== 'created') continue;
+      networks.set(member.name, (networks.get(member.name) ?? new Set()).add(networkKey(project, name)));
+    }
+  }
+  return networks;
+});
+
+const projectRules = sharedFact((view: View, project: string) => {
+  const found = findProject(view, project);
+  const networkProject = found === undefined ? project : effectiveProject(view, project, 'networks');
+  return { networkProject, groups: allowedGroups(found?.config ?? {}) };
+});
+
 /** Collects the input of the placement planner: the state of the members, and the requirements of an instance. */
 @Injectable()
 export class PlacementFacts {
@@ -36,16 +60,10 @@ export class PlacementFacts {
   ) {}
 
   candidates(view: View): Candidate[] {
-    const counts = countInstancesByMember(view);
-    const pools = poolsByMember(view);
+    const counts = instanceCounts(view);
+    const pools = memberPools(view);
     const full = membersWarning(view, 'diskFull');
-    const networks = new Map<string, Set<string>>();
-    for (const { project, name, members } of listNetworks(view, this.thisMember.name, undefined)) {
-      for (const member of members) {
-        if (member.state !== 'created') continue;
-        networks.set(member.name, (networks.get(member.name) ?? new Set()).add(networkKey(project, name)));
-      }
-    }
+    const networks = memberNetworks(view, this.thisMember.name);
     return listNodes(view).map((node) => ({
       name: node.name,
       unavailable: this.unavailability(node, full),
@@ -62,21 +80,19 @@ export class PlacementFacts {
 
   /** A project, pools and networks that do not exist limit nothing: a plan may create them, and the creation reports them better. */
   wish(view: View, project: string, needs: Needs): Wish {
-    const known = new Set([...poolsByMember(view).values()].flatMap((names) => [...names]));
+    const known = knownPools(view);
     const disks = devicesOfType(needs.devices, 'disk').map(([, device]) => device);
     const pools = disks.map((device) => device['pool'] ?? '');
-    const found = findProject(view, project);
-    const networkProject = found === undefined ? project : effectiveProject(view, project, 'networks');
-    const existing = new Set(listNetworks(view, this.thisMember.name, networkProject).map((network) => network.name));
+    const { networkProject, groups } = projectRules(view, project);
     const networks = devicesOfType(needs.devices, 'nic').map(([, device]) => device['network'] ?? '');
     return {
       group: needs.group,
-      allowedGroups: allowedGroups(found?.config ?? {}),
+      allowedGroups: groups,
       labelled: needs.labelled,
       architectures: needs.architectures,
       pools: pools.filter((name) => known.has(name)),
       paths: disks.map((device) => device['source'] ?? '').filter((source) => source.startsWith('/')),
-      networks: networks.filter((name) => existing.has(name)).map((name) => networkKey(networkProject, name)),
+      networks: networks.filter((name) => isNetwork(view, networkProject, name)).map((name) => networkKey(networkProject, name)),
     };
   }
 

@@ -1,6 +1,7 @@
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { listPortClaims } from '@incus/db/repositories/instances/port-claims.js';
+import { sharedFact } from '@incus/db/store/shared-facts.js';
 import type { View } from '@incus/db/store/store.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { overlap, type PublishedPorts, publishedPorts } from '../devices/proxy/published-ports.js';
@@ -10,17 +11,40 @@ import { isMeantToRun } from '../core/meant-to-run.js';
 /** NAT binds no port, so it keeps no instance from starting. */
 const boundPorts = (devices: DevicesMap): PublishedPorts[] => publishedPorts(devices).filter(({ options }) => !isTrue(options['nat']));
 
+interface Claim {
+  readonly index: number;
+  readonly instanceId: number;
+  readonly member: string;
+  readonly ports: PublishedPorts;
+}
+
+/** Most claims are of a single port, so an instance is compared with few of them. */
+const claimedPorts = sharedFact((view: View) => {
+  const all = listPortClaims(view)
+    .flatMap(({ instanceId, member, device }) => boundPorts({ device }).map((ports) => ({ instanceId, member, ports })))
+    .map((claim, index): Claim => ({ ...claim, index }));
+  const byPort = new Map<number, Claim[]>();
+  const ranges: Claim[] = [];
+  for (const claim of all) {
+    const { first, last } = claim.ports;
+    if (first === last) byPort.set(first, [...(byPort.get(first) ?? []), claim]);
+    else ranges.push(claim);
+  }
+  return { byPort, ranges, all };
+});
+
 /** The members on which a different instance has a port of these devices. The reasons name no instance: it may be of another tenant. */
 export function membersWithPorts(view: View, devices: DevicesMap, ownId?: number): Map<string, string> {
   const wanted = boundPorts(devices);
   const reasons = new Map<string, string>();
   if (wanted.length === 0) return reasons;
-  for (const { instanceId, member, device } of listPortClaims(view)) {
-    if (instanceId === ownId) continue;
-    for (const claimed of boundPorts({ device })) {
-      const own = wanted.find((one) => overlap(one, claimed));
-      if (own !== undefined) reasons.set(member, `already publishes ${own.protocol} port ${Math.max(own.first, claimed.first)}`);
-    }
+  const { byPort, ranges, all } = claimedPorts(view);
+  const near = wanted.every(({ first, last }) => first === last)
+    ? [...wanted.flatMap(({ first }) => byPort.get(first) ?? []), ...ranges]
+    : all;
+  for (const { instanceId, member, ports } of near.toSorted((a, b) => a.index - b.index)) {
+    const own = instanceId === ownId ? undefined : wanted.find((one) => overlap(one, ports));
+    if (own !== undefined) reasons.set(member, `already publishes ${own.protocol} port ${Math.max(own.first, ports.first)}`);
   }
   return reasons;
 }

@@ -79,6 +79,9 @@ export const listNetworks = (view: View, member: string, project: string | undef
     : view.all<Row>(`${SELECT} WHERE pr.name = ? ORDER BY n.name`, member, project)
   ).map(record);
 
+export const hasNetwork = (view: View, project: string, name: string): boolean =>
+  view.get('SELECT 1 FROM networks WHERE project_id = (SELECT id FROM projects WHERE name = ?) AND name = ?', project, name) !== undefined;
+
 export function findNetwork(view: View, member: string, project: string, name: string): NetworkRecord | undefined {
   const row = view.get<Row>(`${SELECT} WHERE pr.name = ? AND n.name = ?`, member, project, name);
   return row === undefined ? undefined : record(row);

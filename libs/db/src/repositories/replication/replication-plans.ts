@@ -2,6 +2,7 @@
 import { REPLICATION_MEMBERS } from '@incus/api/instances/replication.js';
 import { replicationEntries, replicationIntervalMs } from '@incus/api/instances/replication-config.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { sharedFact } from '../../store/shared-facts.js';
 import type { View } from '../../store/store.js';
 import { unknownEntry } from '../admission/replication-rules.js';
 import { DiskVolumes, holdersOf, volumeDisks, volumeNameOf } from '../admission/disk-volumes.js';
@@ -39,21 +40,28 @@ export interface ReplicationPlan {
 }
 
 /** Instances that have `replication.members`, in their own configuration or in a profile, or that still have copies. */
-export function replicatedInstances(view: View, nodeId?: number): InstanceRecord[] {
+export const replicatedInstances = (view: View, nodeId?: number): InstanceRecord[] =>
+  replicatedIds(view, nodeId).flatMap((id) => findInstanceById(view, id) ?? []);
+
+/** The IDs of {@link replicatedInstances}, in ascending order. */
+export function replicatedIds(view: View, nodeId?: number): number[] {
   if (!hasReplicaTable(view)) return [];
   const rows = view.all<{ id: number }>(
-    `SELECT id FROM instances WHERE node_id = IFNULL(?, node_id) AND id IN (SELECT instance_id FROM replicas
-       UNION SELECT instance_id FROM instances_config WHERE key = ?
-       UNION SELECT instance_id FROM instances_profiles WHERE profile_id IN (SELECT profile_id FROM profiles_config WHERE key = ?))
+    `SELECT id FROM instances i WHERE ${nodeId === undefined ? '' : 'node_id = ? AND'} (EXISTS (SELECT 1 FROM replicas WHERE instance_id = i.id)
+       OR EXISTS (SELECT 1 FROM instances_config WHERE instance_id = i.id AND key = ?)
+       OR EXISTS (SELECT 1 FROM instances_profiles u JOIN profiles_config c USING (profile_id) WHERE u.instance_id = i.id AND c.key = ?))
      ORDER BY id`,
-    ...[nodeId ?? null, REPLICATION_MEMBERS, REPLICATION_MEMBERS],
+    ...[...(nodeId === undefined ? [] : [nodeId]), REPLICATION_MEMBERS, REPLICATION_MEMBERS],
   );
-  return rows.flatMap(({ id }) => findInstanceById(view, id) ?? []);
+  return rows.map(({ id }) => id);
 }
 
 /** Whether it is one of {@link replicatedInstances}. */
 export const isReplicated = (view: View, { id, expandedConfig }: InstanceRecord): boolean =>
   hasReplicaTable(view) && (expandedConfig[REPLICATION_MEMBERS] !== undefined || replicasOf(view, id).length > 0);
+
+const unknownOf = sharedFact((view: View, ...entries: string[]) => unknownEntry(view, entries));
+const poolOn = sharedFact(findStoragePool);
 
 export function planReplication(view: View, instance: InstanceRecord, isShared: IsSharedPool): ReplicationPlan {
   const entries = replicationEntries(instance.expandedConfig);
@@ -68,7 +76,7 @@ export function planReplication(view: View, instance: InstanceRecord, isShared: 
     shared,
     targets: volumes.length === 0 ? [] : wanted,
     isListed,
-    unknown: unknownEntry(view, entries),
+    unknown: unknownOf(view, ...entries),
     replicas,
     standIns: replicas.flatMap((replica) => findStandIns(view, replica, volumes.slice(1))),
   };
@@ -80,7 +88,7 @@ function localVolumes(
   isShared: IsSharedPool,
 ): PlannedVolume[] {
   const isLocal = ({ pool }: StorageVolumeRecord): boolean => {
-    const found = findStoragePool(view, nodeId, pool);
+    const found = poolOn(view, nodeId, pool);
     return found !== undefined && !isShared(found);
   };
   const rootDisk = Object.values(expandedDevices).find(
