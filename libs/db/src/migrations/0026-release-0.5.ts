@@ -14,6 +14,7 @@ CREATE INDEX storage_volumes_node_id_idx ON storage_volumes (node_id, type);
 CREATE INDEX storage_volumes_config_key_idx ON storage_volumes_config (key);
 CREATE INDEX storage_volumes_snapshots_expiry_idx ON storage_volumes_snapshots (julianday(expiry_date));
 CREATE INDEX backup_jobs_runner_id_idx ON backup_jobs (runner_id) WHERE runner_id IS NOT NULL;
+CREATE INDEX replicas_changing_idx ON replicas (node_id) WHERE state <> 'copy';
 CREATE INDEX renamed_services_instance_id_idx ON renamed_services (instance_id);
 `,
   sqlWhenFrom: Object.fromEntries(Array.from({ length: 25 }, (_, index) => [index + 1, KEEP_DEFAULTS])),

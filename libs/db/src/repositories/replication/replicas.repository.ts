@@ -85,7 +85,7 @@ export const hasReplicaTable = (view: View): boolean => hasTable(view, 'replicas
 /** From schema 25 on. A member of release 0.3.0 expects every attached volume in each copy. */
 export const hasCarriers = (view: View): boolean => hasTable(view, 'workflows');
 
-function select(view: View, where: string, ...values: number[]): ReplicaRecord[] {
+function select(view: View, where: string, ...values: (number | string)[]): ReplicaRecord[] {
   if (!hasReplicaTable(view)) return [];
   return view.all<Row>(`${SELECT} WHERE ${where} ORDER BY id`, ...values).map((row) => ({
     ...row,
@@ -103,9 +103,27 @@ export const findReplicaById = (view: View, id: number): ReplicaRecord | undefin
 export const findReplica = (view: View, instanceId: number, nodeId: number): ReplicaRecord | undefined =>
   select(view, 'instance_id = ? AND node_id = ?', instanceId, nodeId)[0];
 
-/** The rows that wait for work of their member. */
+/** The instances of a member of which a different member has received a replica. No other instance can fail over to one. */
+export function idsWithCopies(view: View, nodeId: number): number[] {
+  if (!hasReplicaTable(view)) return [];
+  const copies = "SELECT 1 FROM replicas WHERE instance_id = i.id AND node_id <> i.node_id AND state = 'copy' AND taken_at IS NOT NULL";
+  return view
+    .all<{ id: number }>(`SELECT id FROM instances i WHERE node_id = ? AND EXISTS (${copies}) ORDER BY id`, nodeId)
+    .map(({ id }) => id);
+}
+
+const IS_TRANSITIONAL = "(state <> 'copy' OR NOT EXISTS (SELECT 1 FROM instances i WHERE i.id = replicas.instance_id))";
+
+/** The rows that wait for work of their member. It reads all rows of the member. */
 export const transitionalReplicasOn = (view: View, nodeId: number): ReplicaRecord[] =>
-  select(view, "node_id = ? AND (state <> 'copy' OR NOT EXISTS (SELECT 1 FROM instances i WHERE i.id = replicas.instance_id))", nodeId);
+  select(view, `node_id = ? AND ${IS_TRANSITIONAL}`, nodeId);
+
+/** Those of them that have one of these IDs. */
+export const transitionalAmong = (view: View, nodeId: number, ids: readonly number[]): ReplicaRecord[] =>
+  select(view, `id IN (SELECT value FROM json_each(?)) AND +node_id = ? AND ${IS_TRANSITIONAL}`, JSON.stringify(ids), nodeId);
+
+/** Those of {@link transitionalReplicasOn} that are not in the state `copy`. It reads no other row. */
+export const changingReplicasOn = (view: View, nodeId: number): ReplicaRecord[] => select(view, "node_id = ? AND state <> 'copy'", nodeId);
 
 /**
  * A remnant has the volumes that a replica has dropped, until their next carrier has sent them. It has the key and the mark of that

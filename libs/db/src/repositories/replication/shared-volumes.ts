@@ -7,7 +7,7 @@ import type { JudgedInstance } from '../admission/judged.js';
 import type { StorageVolumeRecord } from '../storage/storage-volume-rows.js';
 import type { View } from '../../store/store.types.js';
 import { sharedDriverOf } from '../storage/remote-volumes.js';
-import { hasCarriers, type ReplicaRecord, replicasOf, transitionalReplicasOn } from './replicas.repository.js';
+import { changingReplicasOn, hasCarriers, type ReplicaRecord, replicasOf } from './replicas.repository.js';
 import { wantedTargets } from './replication-targets.js';
 
 export interface VolumeUser {
@@ -69,7 +69,7 @@ function lastCopiedMs(replicas: readonly ReplicaRecord[], volumeId: number): num
 /** The copies that hold an instance's volumes, and are not yet made volumes after a move or a failover. */
 export function pendingPromotions(view: View, instance: InstanceRecord): ReplicaRecord[] {
   const volumes = new DiskVolumes(view);
-  return transitionalReplicasOn(view, instance.nodeId)
+  return changingReplicasOn(view, instance.nodeId)
     .filter(({ state }) => state === 'promoting')
     .filter((row) => row.instanceId === instance.id || row.volumes.some((volume) => volumes.isAttached(volume, instance)));
 }

@@ -1,5 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { type ReplicaRecord, replicasOn, transitionalReplicasOn } from '@incus/db/repositories/replication/replicas.repository.js';
+import {
+  type ReplicaRecord,
+  replicasOn,
+  transitionalAmong,
+  transitionalReplicasOn,
+} from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { clock } from '../../../core/clock.js';
 import { Log } from '../../../core/log.js';
@@ -15,12 +20,14 @@ const UNANSWERED_RETRY_MS = 4_000;
 /** A member that returns may have hundreds of instances to send back. */
 const RESCUES_AT_ONCE = 2;
 
-const changesRoles = ({ changes }: Commit): boolean =>
-  changes.some(({ table, before, after }) =>
-    table === 'replicas'
-      ? before?.['state'] !== after?.['state'] || before?.['instance_id'] !== after?.['instance_id']
-      : table === 'instances' && after === undefined,
-  );
+const deletesInstance = ({ changes }: Commit): boolean => changes.some(({ table, after }) => table === 'instances' && after === undefined);
+
+/** The IDs of the rows whose role has changed. */
+const changedRoles = ({ changes }: Commit): number[] =>
+  changes
+    .filter(({ table }) => table === 'replicas')
+    .filter(({ before, after }) => before?.['state'] !== after?.['state'] || before?.['instance_id'] !== after?.['instance_id'])
+    .map(({ before, after }) => Number((after ?? before)?.['id']));
 
 /** Makes this member follow the states of its rows in `replicas`, now and after every change. */
 @Injectable()
@@ -28,6 +35,8 @@ export class ReplicasReconciler {
   private readonly underway = new Map<number, { readonly row: ReplicaRecord; readonly done: Promise<void> }>();
   /** The rows that wait for their next attempt, and how many were made. */
   private readonly retries = new Map<number, { readonly state: string; readonly count: number; timer: NodeJS.Timeout | undefined }>();
+  /** The IDs of the rows that may wait for work. Undefined: any row of this member may. */
+  private due: number[] | undefined;
   private unwatch: (() => void) | undefined;
 
   constructor(
@@ -40,8 +49,8 @@ export class ReplicasReconciler {
 
   /** Call before any instance is started. */
   start(): void {
-    this.unwatch = this.store.watch((commit) => void (changesRoles(commit) && this.reconcile()), { onGap: () => this.reconcile() });
-    this.reconcile();
+    this.unwatch = this.store.watch((commit) => this.hear(commit), { onGap: () => this.reconcileAll() });
+    this.reconcileAll();
     void this.sweepAll().catch((error: unknown) => this.log.warn({ err: error }, 'could not remove outdated replicas of instances'));
   }
 
@@ -59,18 +68,40 @@ export class ReplicasReconciler {
       if (this.unwatch !== undefined) await this.changes.sweep(row);
   }
 
+  private hear(commit: Commit): void {
+    if (deletesInstance(commit)) return this.reconcileAll();
+    const changed = changedRoles(commit);
+    if (changed.length === 0) return;
+    this.due = this.due?.concat(changed);
+    this.reconcile();
+  }
+
+  private reconcileAll(): void {
+    this.due = undefined;
+    this.reconcile();
+  }
+
   private reconcile(): void {
+    if (!this.thisMember.isClustered) this.due = undefined;
     if (this.unwatch === undefined || !this.thisMember.isClustered) return;
-    const rows = this.store.readNow((view) => transitionalReplicasOn(view, this.thisMember.id));
-    for (const id of this.retries.keys()) if (!rows.some((row) => row.id === id)) this.retries.delete(id);
+    const { due, thisMember } = this;
+    const rows = this.store.readNow((view) =>
+      due === undefined ? transitionalReplicasOn(view, thisMember.id) : transitionalAmong(view, thisMember.id, due),
+    );
+    const ids = new Set(rows.map(({ id }) => id));
+    this.due = [...ids];
+    for (const id of this.retries.keys()) if (!ids.has(id)) this.retries.delete(id);
     for (const row of rows) {
       const [retry, running] = [this.retries.get(row.id), this.underway.get(row.id)];
       // A promotion takes the instance's lock at once, even while the last steps of an earlier role are under way.
       const isBusy = running !== undefined && (row.state !== 'promoting' || running.row.state === 'promoting');
       if (isBusy || (retry?.timer !== undefined && retry.state === row.state)) continue;
-      const rescues = [...this.underway.values()].filter((one) => one.row.state === 'diverged').length;
-      if (row.state !== 'diverged' || rescues < RESCUES_AT_ONCE) this.underway.set(row.id, { row, done: this.attempt(row) });
+      if (row.state !== 'diverged' || this.rescues < RESCUES_AT_ONCE) this.underway.set(row.id, { row, done: this.attempt(row) });
     }
+  }
+
+  private get rescues(): number {
+    return [...this.underway.values()].filter(({ row }) => row.state === 'diverged').length;
   }
 
   private async attempt(row: ReplicaRecord): Promise<void> {
