@@ -6,12 +6,12 @@ import {
   inheritCopy,
   type Switch,
 } from '@incus/db/repositories/replication/failovers.repository.js';
-import { patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
+import { listInstancesByIds, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import {
   completeCopies,
   planReplication,
-  replicatedInstances,
+  replicatedIds,
   type ReplicationPlan,
 } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Tx, View } from '@incus/db/store/store.js';
@@ -22,11 +22,16 @@ import { groupOf, idsOf, inGroups } from '../../projects/sets/workload-groups.js
 /**
  * A forced removal deletes the instances of a member, and with them their copies, which may be all that is left of them. So each
  * instance with a copy goes to its newest one. It stays stopped, because the removed member may still be running it.
- * @returns A notice for each.
+ * @param ids Limits it to these instances, with which no other shares a group or a volume. @returns A notice for each.
  */
-export async function inheritCopies(tx: Tx, node: NodeRecord, change: Pick<Switch, 'at' | 'key'>): Promise<string[]> {
+export async function inheritCopies(
+  tx: Tx,
+  node: NodeRecord,
+  change: Pick<Switch, 'at' | 'key'>,
+  ids = replicatedIds(tx, node.id),
+): Promise<string[]> {
   const notices: string[] = [];
-  const groups = inGroups(plansOn(tx, node), ({ instance }) => idsOf(groupOf(tx, instance)));
+  const groups = inGroups(plansOn(tx, node, ids), ({ instance }) => idsOf(groupOf(tx, instance)));
   const inherited = new Map<ReplicationPlan, Inheritance>();
   for (const group of groups)
     for (const plan of group) {
@@ -59,12 +64,14 @@ function commonHolderOf(group: readonly ReplicationPlan[]): number | undefined {
 const subjectOf = ({ instance }: ReplicationPlan): string => `Instance ${quote(instance.name)} in project ${quote(instance.project)}`;
 
 /** Call before the first step of a removal. @throws Fault `conflict` that names what is in the way of a copy */
-export function requireInheritable(view: View, node: NodeRecord): void {
-  for (const plan of plansOn(view, node)) findInheritance(view, plan);
+export function requireInheritable(view: View, node: NodeRecord, ids: readonly number[]): void {
+  for (const plan of plansOn(view, node, ids)) findInheritance(view, plan);
 }
 
-function plansOn(view: View, node: NodeRecord): readonly ReplicationPlan[] {
-  const plans = replicatedInstances(view, node.id)
+function plansOn(view: View, node: NodeRecord, ids: readonly number[]): readonly ReplicationPlan[] {
+  const plans = listInstancesByIds(view, ids)
+    .filter(({ nodeId }) => nodeId === node.id)
+    .sort((a, b) => a.id - b.id)
     .map((instance) => planReplication(view, instance, isSharedPool))
     .filter(({ volumes }) => volumes.length > 0);
   return withFormerCarriers(view, plans);

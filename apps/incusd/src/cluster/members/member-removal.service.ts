@@ -28,7 +28,8 @@ import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { removalNotices } from './settings-notices.js';
 import { voterDomainOf } from '../log/witness-roles.js';
-import { inheritCopies, requireInheritable } from './inherited-copies.js';
+import { inheritCopies } from './inherited-copies.js';
+import { removeInstances, requireAllInheritable } from './removed-instances.js';
 
 /** Deadline for all membership changes of one removal. */
 const MEMBERSHIP_MS = 15_000;
@@ -48,9 +49,9 @@ export class MemberRemoval {
   ) {}
 
   /**
-   * Removes the member from the log first, which cuts it off. One transaction then deletes its rows and announces the removal; if that
-   * fails, repeating the removal completes it. Last, the member resets itself to an empty standalone server. With `force` it is not
-   * contacted, and the operator has to reset it.
+   * Removes the member from the log first, which cuts it off. Its instances go in small transactions. The last one deletes its other rows
+   * and announces the removal; if one fails, repeating the removal completes it. Last, the member resets itself to an empty standalone
+   * server. With `force` it is not contacted, and the operator has to reset it.
    * @returns Notices about the settings that a forced removal deleted.
    */
   async remove(caller: Caller, name: string, force: boolean): Promise<string[]> {
@@ -61,19 +62,23 @@ export class MemberRemoval {
       const advice = uses === UNSAVED_DATA ? 'Wait until "incus replication list" no longer shows it as DIVERGED' : 'Move or delete them';
       if (uses !== undefined && !force)
         throw invalid(`Cluster member "${name}" cannot be removed: it still has ${uses}. ${advice}, or use --force`);
-      requireInheritable(view, found);
       if (listNodes(view).length === 1) throw invalid('Cannot remove the last member of the cluster');
       if (listServers(view).every(({ id }) => id === found.id) && listNodes(view).some(isWitness))
         throw invalid(`Cannot remove ${quote(name)}: only witnesses would remain. Add another server, or remove the witnesses first`);
       return found;
     });
+    await requireAllInheritable(this.store, node);
     if (node.id === this.thisMember.id) return this.askAnother(caller, node, force);
     if (!force) await this.requireThere(node);
     if (node.identity !== undefined) await this.takeOutOfLog(node.identity.member);
     const leftAt = clock.timestamp();
     const key = randomBytes(8).toString('hex');
+    const change = { at: leftAt, key };
+    const report = (notices: readonly string[]): void =>
+      this.log.warn({ member: name, notices }, 'instances of a removed member were taken over or deleted');
+    const earlier = force ? await removeInstances(this.store, node, change, report) : [];
     const { settings, inherited } = await this.store.transaction(async (tx) => {
-      const inherited = await inheritCopies(tx, node, { at: leftAt, key });
+      const inherited = await inheritCopies(tx, node, change);
       bequeathRemoteVolumes(tx, node.id, this.thisMember.id);
       const before = settingsOfMember(tx, node);
       if (node.identity !== undefined) rememberFormerNode(tx, { ...node.identity, name, reason: 'removed', leftAt });
@@ -84,7 +89,7 @@ export class MemberRemoval {
     if (!force) await this.dismiss(caller, node);
     const notices = force ? [...inherited, ...removalNotices(settings)] : [];
     if (notices.length > 0) this.log.warn({ member: name, notices }, 'settings were removed together with a member');
-    return notices;
+    return [...earlier, ...notices];
   }
 
   /** Refuses to begin if the member could not do its part. */

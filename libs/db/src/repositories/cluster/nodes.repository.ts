@@ -195,6 +195,22 @@ export function completeJoin(tx: Tx, id: number): void {
 export const setNodeState = (tx: Tx, id: number, state: NodeState): void =>
   void tx.run('UPDATE nodes SET state = ? WHERE id = ?', NODE_STATES[state], id);
 
+/** A part of {@link deleteNode}, for a member with more instances than one transaction holds. It skips those that are elsewhere. */
+export function deleteInstancesOf(tx: Tx, nodeId: number, ids: readonly number[]): void {
+  for (const id of ids) {
+    const sql = 'SELECT project_id AS projectId, name FROM instances WHERE id = ? AND node_id = ?';
+    const row = tx.get<{ projectId: number; name: string }>(sql, id, nodeId);
+    if (row === undefined) continue;
+    tx.run('DELETE FROM instances WHERE id = ?', id);
+    tx.run(
+      'DELETE FROM storage_volumes WHERE project_id = ? AND name = ? AND type IN (0, 3) AND +node_id = ?',
+      row.projectId,
+      row.name,
+      nodeId,
+    );
+  }
+}
+
 /** Everything that only makes sense on it goes with it, its entry in the trust store and images that nobody else has included. */
 export function deleteNode(tx: Tx, id: number): void {
   forgetCertificate(tx, id);

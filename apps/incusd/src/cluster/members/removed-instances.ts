@@ -1,0 +1,85 @@
+/** The instances of a member that is removed by force. No transaction grows with their number. */
+import { deleteInstancesOf, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { idsOfMember } from '@incus/db/repositories/instances/instance-changes.js';
+import { type InstanceRecord, listInstancesByIds } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Switch } from '@incus/db/repositories/replication/failovers.repository.js';
+import { replicasOf } from '@incus/db/repositories/replication/replicas.repository.js';
+import { planReplication, replicatedIds } from '@incus/db/repositories/replication/replication-plans.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { isSharedPool } from '@incus/drivers/storage/registry.js';
+import { TieIndex } from '../../core/member/own-instances/tie-index.js';
+import { SlicedRead, slicesOf } from '../../core/sliced-read.js';
+import { groupOf } from '../../projects/sets/workload-groups.js';
+import { inheritCopies, requireInheritable } from './inherited-copies.js';
+
+/** One transaction hands over or deletes so many instances, and those that are tied to them. */
+const BATCH = 10;
+
+type Change = Pick<Switch, 'at' | 'key'>;
+
+/** Its group, and every volume that it uses or that one of its replicas still holds. */
+function inheritanceTies(view: View, instance: InstanceRecord): string[] {
+  const { volumes, shared, replicas } = planReplication(view, instance, isSharedPool);
+  const all = [...volumes, ...shared.map(({ volume }) => volume), ...replicas.flatMap((replica) => replica.volumes)];
+  return [...groupOf(view, instance).map(({ id }) => `instance/${id}`), ...all.map(({ id }) => `volume/${id}`)];
+}
+
+async function batchesOf(read: SlicedRead, node: NodeRecord): Promise<number[][]> {
+  const ids = read.now((view) => replicatedIds(view, node.id));
+  const ties = await read.collect(ids, (view, slice) =>
+    listInstancesByIds(view, slice).map((one) => [one.id, inheritanceTies(view, one)] as const),
+  );
+  const index = new TieIndex();
+  for (const [id, own] of ties) index.set(id, own);
+  const batches: Set<number>[] = [];
+  const placed = new Set<number>();
+  for (const id of ids) {
+    if (placed.has(id)) continue;
+    const last = batches.at(-1);
+    const batch = last !== undefined && last.size < BATCH ? last : new Set<number>();
+    if (batch !== last) batches.push(batch);
+    index.addGroup(batch, id);
+    for (const one of batch) placed.add(one);
+  }
+  return batches.map((batch) => [...batch]);
+}
+
+/** Call before the first step of a removal. @throws Fault `conflict` that names what is in the way of a replica */
+export async function requireAllInheritable(store: Store, node: NodeRecord): Promise<void> {
+  const read = new SlicedRead(store);
+  await read.map(await batchesOf(read, node), (view, batch) => requireInheritable(view, node, batch), 1);
+}
+
+/**
+ * Call when the member is out of the log. Gives each instance to its newest replica, and deletes those that have none.
+ * @param report Gets the notices of each transaction, which a later failure would lose. @returns All notices.
+ */
+export async function removeInstances(
+  store: Store,
+  node: NodeRecord,
+  change: Change,
+  report: (notices: readonly string[]) => void,
+): Promise<string[]> {
+  const notices: string[] = [];
+  for (const batch of await batchesOf(new SlicedRead(store), node)) {
+    const some = await store.transaction(async (tx) => {
+      const inherited = await inheritCopies(tx, node, change, batch);
+      deleteInstancesOf(tx, node.id, batch);
+      return inherited;
+    });
+    if (some.length > 0) report(some);
+    notices.push(...some);
+  }
+  // An instance that has arrived with a replica in the meantime is left to the last transaction of the removal.
+  const isAlone = (view: View, id: number): boolean => replicasOf(view, id).length === 0;
+  const others = store.readNow((view) => idsOfMember(view, node.id));
+  for (const batch of slicesOf(others, BATCH))
+    await store.transaction(async (tx) =>
+      deleteInstancesOf(
+        tx,
+        node.id,
+        batch.filter((id) => isAlone(tx, id)),
+      ),
+    );
+  return notices;
+}
