@@ -39,6 +39,6 @@ import { StepRouter } from './step-router.js';
     StartOrder,
     StepRouter,
   ],
-  exports: [EvacuationService, Handovers, InstanceSteps, MovableInstances, PlanRunner, RebalanceScheduler, StepRouter],
+  exports: [EvacuationService, Handovers, InstanceSteps, MovableInstances, PlanRunner, RebalanceScheduler, StartOrder, StepRouter],
 })
 export class EvacuationModule {}

@@ -38,6 +38,7 @@ import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js
 import { DiskVolumes, volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { portObstacles } from '../../instances/placement/taken-ports.js';
 import { idsOf, moveGroupOf } from '../../projects/sets/workload-groups.js';
+import type { SlicedRead } from '../../core/sliced-read.js';
 
 /** Instances as the planners of evacuation, restore and healing look at them. */
 @Injectable()
@@ -59,6 +60,16 @@ export class MovableInstances {
       instances: records.map((record) => this.describe(view, record, running.has(record.id))),
       candidates: this.facts.candidates(view),
     }));
+  }
+
+  /** As {@link of} for some instances, in slices. */
+  async ofRecords(
+    read: SlicedRead,
+    records: readonly InstanceRecord[],
+  ): Promise<{ readonly instances: MovableInstance[]; readonly candidates: Candidate[] }> {
+    const running = await this.running(records);
+    const instances = await read.map(records, (view, record) => this.describe(view, record, running.has(record.id)));
+    return { instances, candidates: read.now((view) => this.facts.candidates(view)) };
   }
 
   /** Those that left a member when it was evacuated, wherever they are. */
@@ -104,7 +115,8 @@ export class MovableInstances {
     });
   }
 
-  private async running(records: readonly InstanceRecord[]): Promise<ReadonlySet<number>> {
+  /** The IDs of those that run, wherever they are. */
+  async running(records: readonly InstanceRecord[]): Promise<ReadonlySet<number>> {
     const told: ReadonlyMap<number, RemoteInstance> = await this.remote.ask(records, false);
     const isUp = ({ id }: InstanceRecord): boolean => {
       const elsewhere = told.get(id);

@@ -11,7 +11,8 @@ import { Loop } from '../../core/loop.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { rounds } from '../../core/member/rounds.js';
 import { StoreOf } from '../../core/store.port.js';
-import { healable } from './failovers.js';
+import { hasHealable } from './healable-groups.js';
+import { SlicedRead } from '../../core/sliced-read.js';
 import { findRenewalLimitMs, setRenewalLimit, shortestMaxAgeMs } from '@incus/db/repositories/cluster/nodes-renewals.repository.js';
 import { remembered } from '@incus/db/store/remembered.js';
 
@@ -60,7 +61,7 @@ export class ColdStart {
     this.observe();
     await this.recordRenewalLimits();
     for (const node of nodesNow(this.store)) {
-      const endMs = this.endOfWaitMs(node);
+      const endMs = await this.endOfWaitMs(node);
       const recorded = this.recordedEnd(node);
       const isRight = endMs === undefined ? recorded === undefined : Math.abs(Date.parse(recorded ?? '') - endMs) < SHOWN_ERROR_MS;
       if (isRight) continue;
@@ -102,13 +103,14 @@ export class ColdStart {
   }
 
   /** @returns The time of day at which the wait ends. Undefined: nothing waits for the member. */
-  private endOfWaitMs(node: NodeRecord): number | undefined {
+  private async endOfWaitMs(node: NodeRecord): Promise<number | undefined> {
     const known = this.members.get(node.id);
     if (typeof known !== 'number') return undefined;
     const leftMs = known + globalConfigNow(this.store).int('cluster.cold_start_wait') * 1000 - performance.now();
     if (leftMs <= 0) return undefined;
-    const isNeeded = this.store.readNow((view) => !isDeclaredOff(view, node.id) && healable(view, node).length > 0);
-    return isNeeded ? clock.nowMs() + leftMs : undefined;
+    const endMs = clock.nowMs() + leftMs;
+    if (this.store.readNow((view) => isDeclaredOff(view, node.id))) return undefined;
+    return (await hasHealable(new SlicedRead(this.store), node.id)) ? endMs : undefined;
   }
 
   private recordedEnd({ id }: NodeRecord): string | undefined {

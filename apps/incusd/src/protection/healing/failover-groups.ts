@@ -1,17 +1,11 @@
 /** Which instances one failover takes, and what it leaves on the lost member (decision 101). */
-import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import {
-  carriedVolumes,
-  planReplication,
-  replicatedInstances,
-  type ReplicationPlan,
-  shownTo,
-} from '@incus/db/repositories/replication/replication-plans.js';
+import { type InstanceRecord, listInstancesByIds } from '@incus/db/repositories/instances/instances.repository.js';
+import { carriedVolumes, planReplication, type ReplicationPlan, shownTo } from '@incus/db/repositories/replication/replication-plans.js';
 import type { View } from '@incus/db/store/store.types.js';
 import { isFalse, quote } from '@incus/api/values/go-text.js';
 import { isHostDataDisk } from '@incus/api/server/stack.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
-import { groupOf, idsOf, inGroups } from '../../projects/sets/workload-groups.js';
+import { groupOf } from '../../projects/sets/workload-groups.js';
 import { mountsOf } from '../../projects/sets/workloads.js';
 import { staysWithMember } from '../replication/core/replication-status.js';
 import { isMeantToRun } from '../../instances/core/meant-to-run.js';
@@ -36,9 +30,21 @@ export function failoverGroupOf(view: View, plan: ReplicationPlan): FailoverGrou
     .filter(takesPart);
 }
 
-export function failoverGroupsOn(view: View, nodeId: number): FailoverGroup[] {
-  const plans = replicatedInstances(view, nodeId).map((instance) => planReplication(view, instance, isSharedPool));
-  return inGroups(plans, (plan) => idsOf(instancesOf(failoverGroupOf(view, plan))));
+/**
+ * The groups of those of these instances that are on the member, in the order of `ids`.
+ * @param seen The instances of earlier groups, which are left out. It gets those of the result.
+ */
+export function groupsAmong(view: View, nodeId: number, ids: readonly number[], seen: Set<number>): FailoverGroup[] {
+  const found = new Map(listInstancesByIds(view, ids).map((instance) => [instance.id, instance]));
+  const groups: FailoverGroup[] = [];
+  for (const id of ids) {
+    const instance = found.get(id);
+    if (instance?.nodeId !== nodeId || seen.has(id)) continue;
+    const group = failoverGroupOf(view, planReplication(view, instance, isSharedPool)).filter((plan) => !seen.has(plan.instance.id));
+    for (const plan of group) seen.add(plan.instance.id);
+    groups.push(group);
+  }
+  return groups;
 }
 
 /** The services of its group that ran from a shared pool. They need no copy, and go in the same transaction. */

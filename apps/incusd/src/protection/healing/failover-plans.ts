@@ -5,9 +5,9 @@ import { quote } from '@incus/api/values/go-text.js';
 import { isExempt } from '@incus/db/repositories/cluster/lease-exemptions.repository.js';
 import { EXEMPT, findFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { type NodeRecord, nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findFailover } from '@incus/db/repositories/replication/failovers.repository.js';
-import { failoverObstacle, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
+import { failoverObstacle, replicatedIds, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Candidate } from '@incus/scheduler/placement.js';
@@ -21,12 +21,13 @@ import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { acrossCuts } from '../../core/member/cut-links.js';
 import { carriersOf, holdersOf, lossMs, needsConsent } from './copy-holders.js';
 import { type Destination, Failovers } from './failovers.js';
-import { sharedInstances } from './shared-roots.js';
+import { readSharedInstances } from './shared-roots.js';
 import { ABSENCE_MS, fencedByMs, healingThresholdMs } from './terms.js';
 import { leaseToAwaitMs, markOffAdvice } from './absent-owner.js';
 import type { Asker, ObstacleLookup } from './target-obstacles.js';
-import { type FailoverGroup, failoverGroupsOn, replicatedPartnerOf, stayingIn, wordedFor } from './failover-groups.js';
+import { type FailoverGroup, groupsAmong, replicatedPartnerOf, stayingIn, wordedFor } from './failover-groups.js';
 import { SharedFailovers, targetOf } from './shared-failovers.js';
+import { SlicedRead } from '../../core/sliced-read.js';
 
 /** Why a failover is not automatic, or waits. `status/gap-remedies.ts` has the actions for each. */
 export type FailoverGap =
@@ -55,6 +56,13 @@ export const NO_COPY_YET = 'It has no complete replica';
 const STAYS_STOPPED = 'It stays stopped there, because security.protection.start is set';
 const HEALING_OFF = noFailover('none', 'healing-off', 'cluster.healing_threshold is not set');
 
+export interface PlannedFailover {
+  readonly instance: InstanceRecord;
+  /** The volumes that its replica carries. */
+  readonly volumeIds: readonly number[];
+  readonly outlook: FailoverProtection;
+}
+
 /** @returns The member for the group, or why there is none. */
 type Choose = (plan: ReplicationPlan, unaskedAtMs: number | undefined) => NodeRecord | string;
 
@@ -69,43 +77,57 @@ export class FailoverPlans {
     @PeersOf private readonly peers: Peers,
   ) {}
 
-  /** @returns By ID, for the instances that are replicated or on a shared pool. */
-  async of(node: NodeRecord, asker: Asker): Promise<Map<number, FailoverProtection>> {
+  /** @returns For the instances that are replicated or on a shared pool. @param read Plans for several members share one. */
+  async of(node: NodeRecord, asker: Asker, read = new SlicedRead(this.store)): Promise<PlannedFailover[]> {
     const common = this.obstacleOf(node);
-    const groups = this.store.readNow((view) => failoverGroupsOn(view, node.id));
+    const found = new Map((await this.ofReplicated(read, node, asker, common)).map((one) => [one.instance.id, one]));
+    for (const one of await this.ofSharedPools(read, node, asker, common, found))
+      found.set(one.instance.id, { ...one, volumeIds: found.get(one.instance.id)?.volumeIds ?? [] });
+    const delay = this.delayOf(node);
+    return [...found.values()].map((one) => ({ ...one, outlook: withRemarks(one, delay) }));
+  }
+
+  private async ofReplicated(
+    read: SlicedRead,
+    node: NodeRecord,
+    asker: Asker,
+    common: FailoverProtection | undefined,
+  ): Promise<PlannedFailover[]> {
+    const seen = new Set<number>();
+    const ids = read.now((view) => replicatedIds(view, node.id));
+    const groups = await read.collect(ids, (view, slice) => groupsAmong(view, node.id, slice, seen));
     const obstacleOn = await this.failovers.askTargets(common === undefined ? groups : [], asker);
-    const found = new Map<number, FailoverProtection>();
-    this.store.readNow((view) => {
-      const candidates = groups.length === 0 || common !== undefined ? [] : this.facts.candidates(view);
-      for (const group of groups) {
-        const choose = this.chooser(view, group, candidates, obstacleOn);
-        for (const plan of group) {
-          const outlook = common ?? this.withCuts(plan, this.ofCopies(view, plan, group, choose));
-          found.set(plan.instance.id, { ...outlook, proven_at: findFailover(view, plan.instance.id)?.at ?? null });
-        }
-      }
-    });
-    const shared = this.store.readNow((view) => [...sharedInstances(view, node.id)].flatMap((id) => findInstanceById(view, id) ?? []));
-    const planned = common === undefined ? await this.shared.plan(node, asker).catch(publicMessageOf) : [];
+    const candidates = groups.length === 0 || common !== undefined ? [] : read.now((view) => this.facts.candidates(view));
+    const ofGroup = (view: View, group: FailoverGroup): PlannedFailover[] => {
+      const choose = this.chooser(view, group, candidates, obstacleOn);
+      return group.map((plan) => ({
+        instance: plan.instance,
+        volumeIds: plan.volumes.map(({ id }) => id),
+        outlook: {
+          ...(common ?? this.withCuts(plan, this.ofCopies(view, plan, group, choose))),
+          proven_at: findFailover(view, plan.instance.id)?.at ?? null,
+        },
+      }));
+    };
+    return read.collect(groups, (view, slice) => slice.flatMap((group) => ofGroup(view, group)));
+  }
+
+  private async ofSharedPools(
+    read: SlicedRead,
+    node: NodeRecord,
+    asker: Asker,
+    common: FailoverProtection | undefined,
+    replicated: ReadonlyMap<number, PlannedFailover>,
+  ): Promise<Omit<PlannedFailover, 'volumeIds'>[]> {
+    const shared = await readSharedInstances(read, node.id);
+    const planned = common === undefined && shared.length > 0 ? await this.shared.plan(node, asker).catch(publicMessageOf) : [];
     const byId = new Map(typeof planned === 'string' ? [] : planned.flat().map((plan) => [plan.instance.id, plan]));
-    for (const instance of shared) {
+    return read.map(shared, (view, instance) => {
       const plan = byId.get(instance.id);
       const [member, reason] = plan === undefined ? [undefined, typeof planned === 'string' ? planned : ''] : [targetOf(plan), plan.reason];
-      found.set(
-        instance.id,
-        this.store.readNow(
-          (view) =>
-            (common === undefined ? ofCompanion(view, instance, found) : undefined) ?? ofShared(view, instance, member, reason, common),
-        ),
-      );
-    }
-    for (const [id, one] of found)
-      if (one.status === 'automatic' && this.isStartProtected(id)) found.set(id, { ...one, reason: STAYS_STOPPED });
-    const delay = this.delayOf(node);
-    for (const [id, one] of found)
-      if (one.status === 'automatic' && delay !== undefined)
-        found.set(id, { ...one, reason: delay, x_code: 'awaits-member' satisfies FailoverGap });
-    return found;
+      const asCompanion = common === undefined ? ofCompanion(view, instance, replicated) : undefined;
+      return { instance, outlook: asCompanion ?? ofShared(view, instance, member, reason, common) };
+    });
   }
 
   private delayOf(node: NodeRecord): string | undefined {
@@ -116,11 +138,6 @@ export class FailoverPlans {
 
   private mayBeOff(node: NodeRecord): boolean {
     return !this.peers.isHostUp(node) && this.peers.cutFrom(node).length === 0;
-  }
-
-  private isStartProtected(id: number): boolean {
-    const instance = this.store.readNow((view) => findInstanceById(view, id));
-    return instance !== undefined && isStartProtected(instance);
   }
 
   /** What keeps all instances of the member from a failover. */
@@ -204,10 +221,17 @@ export class FailoverPlans {
   }
 }
 
+/** @param delay Why healing would wait for the instance's member. */
+function withRemarks({ instance, outlook }: PlannedFailover, delay: string | undefined): FailoverProtection {
+  if (outlook.status !== 'automatic') return outlook;
+  if (delay !== undefined) return { ...outlook, reason: delay, x_code: 'awaits-member' satisfies FailoverGap };
+  return isStartProtected(instance) ? { ...outlook, reason: STAYS_STOPPED } : outlook;
+}
+
 /** @returns Undefined unless the instance goes with a replicated service. */
-function ofCompanion(view: View, instance: InstanceRecord, found: ReadonlyMap<number, FailoverProtection>): FailoverProtection | undefined {
+function ofCompanion(view: View, instance: InstanceRecord, found: ReadonlyMap<number, PlannedFailover>): FailoverProtection | undefined {
   const partner = mayLeaveMember(view, instance) ? replicatedPartnerOf(view, instance) : undefined;
-  const outlook = partner && found.get(partner.id);
+  const outlook = partner && found.get(partner.id)?.outlook;
   if (partner === undefined || outlook === undefined) return undefined;
   const reason = outlook.status === 'automatic' ? '' : wordedFor(instance, partner, outlook.reason);
   return { ...outlook, reason, loses_seconds: outlook.member === '' ? null : 0, proven_at: null };

@@ -26,28 +26,23 @@ import { commonHolders, holdersOf, needsConsent, rankedHolders } from './copy-ho
 import { isUnanswered } from '../../core/member/unanswered.js';
 import { portObstacles } from '../../instances/placement/taken-ports.js';
 import { idsOf } from '../../projects/sets/workload-groups.js';
-import { isMeantToRun } from '../../instances/core/meant-to-run.js';
-import { type Asker, type ObstacleLookup, TargetObstacles } from './target-obstacles.js';
-import {
-  companionsOf,
-  type FailoverGroup,
-  failoverGroupOf,
-  failoverGroupsOn,
-  instancesOf,
-  stayingIn,
-  wordedFor,
-} from './failover-groups.js';
+import { SlicedRead, slicesOf } from '../../core/sliced-read.js';
+import { type Arrival, type Asker, type ObstacleLookup, TargetObstacles } from './target-obstacles.js';
+import { companionsOf, type FailoverGroup, failoverGroupOf, groupsAmong, instancesOf, wordedFor } from './failover-groups.js';
+import { isHealable } from './healable-groups.js';
 import { leadersOf, requiredByHand, requiredByHealing, withSharers } from './required-instances.js';
 
-const ran = (group: FailoverGroup): boolean => instancesOf(group).some(isMeantToRun);
+/** Healing plans so many instances ahead, and asks each target once about them. */
+const PLANNED_AHEAD = 50;
 
-/** The groups of a member that healing starts from their copies. */
-export const healable = (view: View, node: NodeRecord): FailoverGroup[] =>
-  failoverGroupsOn(view, node.id)
-    .filter((group) => stayingIn(group) === undefined)
-    .filter((group) => leadersOf(group).some((leader) => commonHolders(requiredByHealing(group, leader)).length > 0))
-    // A block volume of two instances goes with the one that ran.
-    .sort((a, b) => Number(ran(b)) - Number(ran(a)));
+/** One step of a pass of healing. */
+export interface Attempt {
+  /** The IDs of the instances that the step has dealt with, whether it could take them or not. */
+  readonly tried: readonly number[];
+  readonly taken: readonly number[];
+  /** False: a later pass has to try again. */
+  readonly isComplete: boolean;
+}
 
 interface Choice {
   /** Undefined: any that has a copy. */
@@ -72,6 +67,8 @@ interface Taking extends Pick<Choice, 'obstacleOn'> {
   readonly member?: string | undefined;
   /** Nobody has asked for it. The instance returns when its member is restored. */
   readonly isHealing: boolean;
+  /** The pass that it belongs to. */
+  readonly read?: SlicedRead;
 }
 
 /** Gives the instances of a fenced member to the members that have their copies. It starts nothing. */
@@ -86,13 +83,8 @@ export class Failovers {
 
   /** A member that was not asked about an instance does not get it. */
   async askTargets(groups: readonly FailoverGroup[], asker: Asker): Promise<ObstacleLookup> {
-    const arrivals = new Map(groups.flat().map((plan) => [plan.instance.id, { instance: plan.instance, targets: holdersOf(plan) }]));
-    for (const group of groups) {
-      const targets = [...new Map(group.flatMap(holdersOf).map((node) => [node.id, node])).values()];
-      const [first] = targets.length === 0 ? [] : instancesOf(group);
-      const companions = first === undefined ? [] : this.store.readNow((view) => companionsOf(view, first));
-      for (const { instance } of companions) arrivals.set(instance.id, { instance, targets });
-    }
+    const found = await new SlicedRead(this.store).collect(groups, (view, slice) => slice.flatMap((group) => arrivalsOf(view, group)));
+    const arrivals = new Map(found.map((arrival) => [arrival.instance.id, arrival]));
     const obstacleOn = await this.obstacles.of([...arrivals.values()], asker);
     return (nodeId, id) =>
       arrivals.get(id)?.targets.some((node) => node.id === nodeId) === true
@@ -131,10 +123,14 @@ export class Failovers {
    * Takes the instance and its group in one transaction. The caller has waited until the member's lease is over.
    * @returns The instances as they were. @throws Fault `conflict` when the member is back
    */
-  async take(fence: FenceRecord, id: number, { caller, member, isHealing, obstacleOn }: Taking): Promise<InstanceRecord[]> {
+  async take(
+    fence: FenceRecord,
+    id: number,
+    { caller, member, isHealing, obstacleOn, read = new SlicedRead(this.store) }: Taking,
+  ): Promise<InstanceRecord[]> {
     const at = clock.timestamp();
     const seed = randomBytes(8).toString('hex');
-    const candidates = this.store.readNow((view) => this.facts.candidates(view));
+    const candidates = read.now((view) => this.facts.candidates(view));
     const choice = { member, obstacleOn, isLost: true, unaskedAtMs: isHealing ? Date.parse(fence.fencedAt) : undefined };
     const { taken, companions } = await this.store.transaction(async (tx) => {
       const own = planOn(tx, id, fence.nodeId);
@@ -159,21 +155,35 @@ export class Failovers {
     return [...taken.keys(), ...companions];
   }
 
-  /** @returns The IDs of the instances that were taken, and whether these are all. */
-  async takeAll(node: NodeRecord, fence: FenceRecord): Promise<{ readonly taken: ReadonlySet<number>; readonly isComplete: boolean }> {
-    const groups = this.store.readNow((view) => healable(view, node));
-    const obstacleOn = await this.askTargets(groups, 'healing');
-    const taken = new Set<number>();
-    for (const { instance } of groups.flatMap(leadersOf)) {
-      if (taken.has(instance.id)) continue;
+  /**
+   * Takes the groups of these instances in their order, each in a transaction of its own.
+   * @param seen The instances that the pass has planned already.
+   */
+  async *takeEach(read: SlicedRead, fence: FenceRecord, ids: readonly number[], seen: Set<number>): AsyncGenerator<Attempt> {
+    for (const some of slicesOf(ids, PLANNED_AHEAD)) {
+      const groups = await read.collect(some, (view, slice) => groupsAmong(view, fence.nodeId, slice, seen));
+      const obstacleOn = await this.askTargets(groups.filter(isHealable), 'healing');
+      for (const group of groups) {
+        const tried = idsOf(instancesOf(group));
+        const taken = isHealable(group) ? await this.takeGroup(fence, group, { isHealing: true, obstacleOn, read }) : [];
+        yield { tried, taken, isComplete: !isHealable(group) || tried.every((id) => taken.includes(id)) };
+      }
+    }
+  }
+
+  /** @returns The IDs of the instances that were taken. */
+  private async takeGroup(fence: FenceRecord, group: FailoverGroup, taking: Taking): Promise<number[]> {
+    const taken: number[] = [];
+    for (const { instance } of leadersOf(group)) {
+      if (taken.includes(instance.id)) continue;
       try {
-        for (const { id } of await this.take(fence, instance.id, { isHealing: true, obstacleOn })) taken.add(id);
+        taken.push(...idsOf(await this.take(fence, instance.id, taking)));
       } catch (error) {
         if (isUnanswered(error)) throw error;
         this.log.warn({ instance: instance.name, reason: messageOf(error) }, 'instance of a lost member not restarted elsewhere');
       }
     }
-    return { taken, isComplete: groups.flat().every(({ instance }) => taken.has(instance.id)) };
+    return taken;
   }
 
   /** Adds the other instances of the group that can go to the same member. */
@@ -218,6 +228,15 @@ export class Failovers {
       (unaskedAtMs === undefined || plan.volumes.length === 0 ? undefined : needsConsent(view, plan, node.id, unaskedAtMs, group))
     );
   }
+}
+
+/** The instances that go with a group, each with the members that it may come to. */
+function arrivalsOf(view: View, group: FailoverGroup): Arrival[] {
+  const own = group.map((plan) => ({ instance: plan.instance, targets: holdersOf(plan) }));
+  const targets = [...new Map(own.flatMap((one) => one.targets).map((node) => [node.id, node])).values()];
+  const [first] = targets.length === 0 ? [] : instancesOf(group);
+  const companions = first === undefined ? [] : companionsOf(view, first);
+  return [...own, ...companions.map(({ instance }) => ({ instance, targets }))];
 }
 
 function requiredOf(view: View, plan: ReplicationPlan, group: FailoverGroup, { isLost, unaskedAtMs, member }: Choice): FailoverGroup {

@@ -9,6 +9,7 @@ import { StorageModule } from '../../storage/storage.module.js';
 import { DriversModule } from '../../instances/drivers/drivers.module.js';
 import { FenceRecovery } from './fence-recovery.js';
 import { HealingService } from './healing.service.js';
+import { HealingStarts } from './healing-starts.js';
 import { HostWatchdog } from './host-watchdog.js';
 import { IdleVolumes } from './idle-volumes.js';
 import { LeaseRenewer } from './lease-renewer.js';
@@ -72,6 +73,7 @@ import { TargetObstacles } from './target-obstacles.js';
     LeaseDeputy,
     LeaseKeeper,
     HealingService,
+    HealingStarts,
     LeaseRenewer,
     LeaseExemptionsReconciler,
     MemberHealing,

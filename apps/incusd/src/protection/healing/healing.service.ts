@@ -1,6 +1,12 @@
 import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
-import { findFence, findLeaseMs, putFence, putTentativeFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
+import {
+  type FenceRecord,
+  findFence,
+  findLeaseMs,
+  putFence,
+  putTentativeFence,
+} from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -12,15 +18,16 @@ import { rounds } from '../../core/member/rounds.js';
 import { Log } from '../../core/log.js';
 import { StoreOf } from '../../core/store.port.js';
 import { MemberHealing } from './member-healing.js';
-import { sharedInstances } from './shared-roots.js';
+import { readSharedInstances } from './shared-roots.js';
 import { fencedByMs, healingThresholdMs, suspicionMsOf } from './terms.js';
-import { healable } from './failovers.js';
+import { hasHealable } from './healable-groups.js';
+import { SlicedRead } from '../../core/sliced-read.js';
 import { StalledMembers } from './stalled-members.js';
 import { ColdStart } from './cold-start.js';
 import { leaseToAwaitMs } from './absent-owner.js';
 
 const ROUND_MS = 500;
-/** What found no place is tried again, in milliseconds. */
+/** The next pass begins when the former one has done nothing for so long, in milliseconds. */
 const RETRY_MS = 30_000;
 
 /**
@@ -104,21 +111,29 @@ export class HealingService {
     }
     const fencedMs = now - since(this.fencedSince, fence.token, now);
     if (fencedMs < fencedByMs(leaseMs) || (!isOff && silentMs < thresholdMs) || now < (this.nextTry.get(fence.token) ?? 0)) return;
-    this.nextTry.set(fence.token, now + RETRY_MS);
-    // In the background: a start that hangs must hold up neither a different member nor the next attempt.
-    this.healing.heal(node, fence).then(
+    if (!this.healing.isTaking(node)) this.beginPass(node, fence);
+  }
+
+  /** In the background: a start that hangs must hold up neither a different member nor the next pass. */
+  private beginPass(node: NodeRecord, fence: FenceRecord): void {
+    const postpone = (): void => {
+      const dueMs = this.nextTry.get(fence.token);
+      if (dueMs !== undefined) this.nextTry.set(fence.token, Math.max(dueMs, performance.now() + RETRY_MS));
+    };
+    this.nextTry.set(fence.token, performance.now() + RETRY_MS);
+    this.healing.heal(node, fence, postpone).then(
       (isComplete) => void (isComplete && this.nextTry.set(fence.token, Infinity)),
       (err: unknown) => this.log.warn({ err, member: node.name }, 'could not heal the cluster; retrying'),
     );
   }
 
+  /** A fence only forbids, so the reason for it need not be read in its transaction. */
   private async fence(node: NodeRecord, put: typeof putFence): Promise<void> {
+    if (!(await this.hasInstancesToTake(node))) return;
     const token = randomUUID();
     const fencedAt = clock.timestamp();
     const isFenced = await this.store.transaction(async (tx) => {
-      const isNeeded = findLeaseMs(tx, node.id) !== undefined && findFence(tx, node.id) === undefined;
-      if (isNeeded && (sharedInstances(tx, node.id).size > 0 || healable(tx, node).length > 0))
-        put(tx, { nodeId: node.id, token, fencedAt });
+      if (findLeaseMs(tx, node.id) !== undefined && findFence(tx, node.id) === undefined) put(tx, { nodeId: node.id, token, fencedAt });
       return findFence(tx, node.id)?.token === token;
     });
     if (!isFenced) return;
@@ -127,6 +142,11 @@ export class HealingService {
       { member: node.name },
       'a member does not answer: its instances on shared pools or with replicas will be started on other members',
     );
+  }
+
+  private async hasInstancesToTake({ id }: NodeRecord): Promise<boolean> {
+    const read = new SlicedRead(this.store);
+    return (await hasHealable(read, id)) || (await readSharedInstances(read, id)).length > 0;
   }
 }
 

@@ -1,95 +1,145 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault } from '@incus/base/fault.js';
 import { type FenceRecord, findFence } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
-import { findNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { idsWithCopies } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type MovableInstance, withStartProtection } from '@incus/scheduler/evacuation.js';
-import { MovableInstances } from '../../cluster/evacuation/movable-instances.js';
-import { PlanRunner } from '../../cluster/evacuation/plan-runner.js';
 import { lifecycleEvent } from '../../core/events/event-hub.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { OperationsService } from '../../core/operations/operations.service.js';
+import { SlicedRead } from '../../core/sliced-read.js';
 import { StoreOf } from '../../core/store.port.js';
-import { Failovers } from './failovers.js';
+import { idsOf } from '../../projects/sets/workload-groups.js';
+import { type Attempt, Failovers } from './failovers.js';
+import { type LostInstance, readLostInstances } from './healing-order.js';
+import { HealingProgress } from './healing-progress.js';
+import { HealingStarts } from './healing-starts.js';
+import { ReadyWorkloads } from './ready-workloads.js';
 import { SharedFailovers } from './shared-failovers.js';
+import { readSharedInstances } from './shared-roots.js';
+
+interface Pass {
+  readonly node: NodeRecord;
+  readonly progress: HealingProgress;
+  readonly signal: AbortSignal;
+  /** The starts that it has begun. */
+  readonly starts: Promise<void>[];
+}
 
 /**
  * Starts the instances of a fenced member on other members. `HealingService` decides when that is safe. The state of the member does not
- * change, so it is in service again as soon as it is back.
+ * change, so it is in service again as soon as it is back. A pass keeps nothing that the next one needs (decision 125).
  */
 @Injectable()
 export class MemberHealing {
-  /** IDs of instances. A start may outlast the pause between two attempts to heal. */
-  private readonly starting = new Set<number>();
+  /** IDs of members. */
+  private readonly taking = new Set<number>();
 
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(MovableInstances) private readonly instances: MovableInstances,
-    @Inject(PlanRunner) private readonly runner: PlanRunner,
+    @Inject(HealingStarts) private readonly starts: HealingStarts,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @Inject(Failovers) private readonly failovers: Failovers,
     @Inject(SharedFailovers) private readonly shared: SharedFailovers,
   ) {}
 
+  /** Whether a pass still takes instances from the member. */
+  isTaking({ id }: NodeRecord): boolean {
+    return this.taking.has(id);
+  }
+
   /** @returns Whether nothing is left to do. */
-  async heal(node: NodeRecord, fence: FenceRecord): Promise<boolean> {
+  async heal(node: NodeRecord, fence: FenceRecord, onProgress: () => void): Promise<boolean> {
     let isComplete = false;
-    const operation = this.operations.begin(undefined, {
-      description: 'Healing cluster',
-      project: '',
-      run: async (begun, signal) => void (isComplete = await this.moveAll(begun, node, fence, signal)),
+    await this.runPass(node, onProgress, async (pass) => {
+      this.taking.add(node.id);
+      const isAllTaken = await this.takeAll(pass, fence).finally(() => {
+        this.taking.delete(node.id);
+        onProgress();
+      });
+      await Promise.all(pass.starts);
+      pass.progress.requireAllStarted();
+      if (isAllTaken && pass.progress.counts.taken + pass.starts.length > 0) await this.announce(node, fence);
+      isComplete = isAllTaken;
     });
-    await operation.done;
     return isComplete;
   }
 
-  /** For a member that is back, so that no further attempt to heal follows. */
+  /** For a member that is back, so that no further pass follows. */
   async startTaken(node: NodeRecord): Promise<void> {
-    const due = (await this.notStarted(node)).filter(({ id, ranBefore }) => ranBefore && !this.starting.has(id));
-    if (due.length === 0) return;
-    const run = (operation: Operation, signal: AbortSignal): Promise<void> => this.startAll(operation, due, signal);
+    const { ids } = await this.starts.leftOver(node);
+    if (ids.length === 0) return;
+    await this.runPass(node, undefined, async (pass) => {
+      const instances = await readLostInstances(new SlicedRead(this.store), ids);
+      const ready = this.startsOf(pass, instances);
+      for (const { id } of instances) ready.record([], [id]);
+      await Promise.all(pass.starts);
+      pass.progress.requireAllStarted();
+    });
+  }
+
+  private async runPass(node: NodeRecord, onProgress: (() => void) | undefined, work: (pass: Pass) => Promise<void>): Promise<void> {
+    const run = async (operation: Operation, signal: AbortSignal): Promise<void> => {
+      const pass: Pass = { node, progress: new HealingProgress(operation, node.name, onProgress), signal, starts: [] };
+      try {
+        await work(pass);
+      } finally {
+        await Promise.all(pass.starts);
+        pass.progress.show();
+      }
+    };
     await this.operations.begin(undefined, { description: 'Healing cluster', project: '', run }).done;
   }
 
-  private async moveAll(operation: Operation, node: NodeRecord, fence: FenceRecord, signal: AbortSignal): Promise<boolean> {
-    const { instances } = await this.instances.of(node);
-    // These have the fewest members to choose from, so the others are placed with regard to them.
-    const copies = await this.failovers.takeAll(node, fence);
-    const shared = await this.shared.takeAll(node, fence);
-    // An instance that has failed over twice may still have its first member as its origin.
-    const taken = instances.filter(({ id }) => copies.taken.has(id) || shared.taken.has(id));
-    const earlier = await this.notStarted(node);
-    const due = [...new Map([...taken, ...earlier].map((one) => [one.id, one])).values()].filter(({ ranBefore }) => ranBefore);
-    const fresh = due.filter(({ id }) => !this.starting.has(id));
-    await this.startAll(operation, fresh, signal);
-    const isComplete = copies.isComplete && shared.isComplete && fresh.length === due.length;
-    if (isComplete && taken.length + due.length > 0) await this.announce(node, fence);
+  private startsOf({ progress, signal, starts }: Pass, instances: readonly LostInstance[]): ReadyWorkloads {
+    return new ReadyWorkloads(instances, (ready) => void starts.push(this.starts.start(ready, progress, signal)));
+  }
+
+  /** Begins the start of each workload as soon as it is taken. @returns Whether no further pass is needed if these starts succeed. */
+  private async takeAll(pass: Pass, fence: FenceRecord): Promise<boolean> {
+    const { node, progress, signal } = pass;
+    const read = new SlicedRead(this.store);
+    const earlier = await this.starts.leftOver(node);
+    const copied = new Set(read.now((view) => idsWithCopies(view, node.id)));
+    const here = new Set([...copied, ...idsOf(await readSharedInstances(read, node.id))]);
+    const instances = await readLostInstances(read, [...new Set([...here, ...earlier.ids])]);
+    const ready = this.startsOf(pass, instances);
+    const leftOver = new Set(earlier.ids);
+    let isComplete = !earlier.isUnderWay;
+    progress.add('found', here.size);
+    try {
+      for (const { id } of instances) if (leftOver.has(id)) ready.record([], [id]);
+      for await (const attempt of this.attempts(read, node, fence, instances, copied)) {
+        ready.record(attempt.tried, attempt.taken);
+        progress.add('taken', attempt.taken.length);
+        isComplete &&= attempt.isComplete;
+        signal.throwIfAborted();
+        if (!this.mayGoOn(fence)) return false;
+      }
+    } finally {
+      ready.releaseAll();
+    }
     return isComplete;
   }
 
-  /** @throws Fault that names those which did not start */
-  private async startAll(operation: Operation, instances: readonly MovableInstance[], signal: AbortSignal): Promise<void> {
-    const plans = instances.map((instance) =>
-      withStartProtection({ instance, steps: [{ kind: 'start' }], reason: 'ran on the lost member' }),
-    );
-    const forget = (ended: readonly { readonly project: string; readonly name: string }[]): void => {
-      for (const { id, project, name } of instances)
-        if (ended.some((one) => one.project === project && one.name === name)) this.starting.delete(id);
-    };
-    for (const { id } of instances) this.starting.add(id);
-    const progress = (text: string): void => operation.updateMetadata({ healing_progress: text });
-    const results = await this.runner.run(undefined, plans, { progress, finished: (all) => forget(all.slice(-1)) }, signal);
-    const failed = results.filter(({ result }) => result === 'failed');
-    if (failed.length > 0) throw new Fault('internal', `Not started: ${failed.map(({ name, reason }) => `${name}: ${reason}`).join('; ')}`);
+  /** Replicated instances have the fewest members to choose from, so those on shared pools are placed with regard to them. */
+  private async *attempts(
+    read: SlicedRead,
+    node: NodeRecord,
+    fence: FenceRecord,
+    instances: readonly LostInstance[],
+    copied: ReadonlySet<number>,
+  ): AsyncGenerator<Attempt> {
+    const replicated = instances.filter(({ id }) => copied.has(id));
+    const isUrgent = ({ ran, hasLabel }: LostInstance): boolean => ran || hasLabel;
+    const seen = new Set<number>();
+    yield* this.failovers.takeEach(read, fence, idsOf(replicated.filter(isUrgent)), seen);
+    yield* this.shared.takeEach(node, fence, idsOf(instances));
+    yield* this.failovers.takeEach(read, fence, idsOf(replicated.filter((one) => !isUrgent(one))), seen);
   }
 
-  /** Those that an earlier attempt or leader had taken, and that do not run. */
-  private async notStarted(node: NodeRecord): Promise<MovableInstance[]> {
-    return (await this.instances.from(node)).filter(({ isRunning, location }) => !isRunning && this.isInService(location));
-  }
-
-  private isInService(member: string): boolean {
-    return this.store.readNow((view) => findNode(view, member))?.state === 'created';
+  /** The member may be back, or a new leader may have begun its own pass. */
+  private mayGoOn({ nodeId, token }: FenceRecord): boolean {
+    return this.store.log.status().role === 'leader' && this.store.readNow((view) => findFence(view, nodeId))?.token === token;
   }
 
   private async announce(node: NodeRecord, fence: FenceRecord): Promise<void> {

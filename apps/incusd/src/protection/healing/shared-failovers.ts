@@ -15,9 +15,11 @@ import { StoreOf } from '../../core/store.port.js';
 import { groupOf, idsOf, inGroups } from '../../projects/sets/workload-groups.js';
 import { requireMovePlacement } from '../../instances/core/placement-rules.js';
 import { type Asker, TargetObstacles } from './target-obstacles.js';
-import { sharedInstances } from './shared-roots.js';
+import { readSharedInstances } from './shared-roots.js';
 import { TargetRefusals } from './target-refusals.js';
 import { replicatedPartnerOf } from './failover-groups.js';
+import type { Attempt } from './failovers.js';
+import { SlicedRead } from '../../core/sliced-read.js';
 
 /** The member that healing gives the instance to. Undefined: it stays. */
 export const targetOf = ({ steps }: InstancePlan): string | undefined => steps.find((step) => step.kind === 'move')?.to;
@@ -46,11 +48,12 @@ export class SharedFailovers {
 
   /** Where they go if the member is lost now, in groups. */
   async plan(node: NodeRecord, asker: Asker): Promise<InstancePlan[][]> {
-    const shared = this.store.readNow((view) => sharedInstances(view, node.id));
-    if (shared.size === 0) return [];
-    const { instances, candidates } = await this.instances.of(node);
+    const read = new SlicedRead(this.store);
+    const shared = await readSharedInstances(read, node.id);
+    if (shared.length === 0) return [];
+    const { instances, candidates } = await this.instances.ofRecords(read, shared);
     // Nothing of them runs any more, whatever was heard last.
-    const lost = instances.flatMap((one) => (shared.has(one.id) ? [{ ...one, isRunning: false, canMoveLive: false }] : []));
+    const lost = instances.map((one) => ({ ...one, isRunning: false, canMoveLive: false }));
     const refusals = new TargetRefusals();
     for (;;) {
       const input = { member: node.name, instances: lost.map((one) => refusals.avoiding(one)), candidates };
@@ -63,17 +66,18 @@ export class SharedFailovers {
 
   /** Asks the targets, and adds what they refuse. */
   private async confirm(plans: readonly InstancePlan[], asker: Asker, refusals: TargetRefusals): Promise<InstancePlan[][]> {
-    const arrivals = this.store.readNow((view) =>
-      plans.flatMap((plan) => {
+    const arrivals = await new SlicedRead(this.store).collect(plans, (view, slice) =>
+      slice.flatMap((plan) => {
         const instance = findInstanceById(view, plan.instance.id);
         const target = findNode(view, targetOf(plan) ?? '');
-        return instance === undefined ? [] : { plan, instance, targets: target === undefined ? [] : [target] };
+        if (instance === undefined) return [];
+        const partner = target && replicatedPartnerOf(view, instance);
+        return { plan, instance, targets: target === undefined ? [] : [target], partner, groupIds: idsOf(groupOf(view, instance)) };
       }),
     );
     const obstacleOn = await this.obstacles.of(arrivals, asker);
-    const confirmed = ({ plan, instance, targets: [target] }: (typeof arrivals)[number], group: typeof arrivals): InstancePlan => {
+    const confirmed = ({ plan, instance, targets: [target], partner }: (typeof arrivals)[number], group: typeof arrivals): InstancePlan => {
       if (target === undefined) return { ...plan, reason: refusals.reasonOf(plan.instance) ?? plan.reason };
-      const partner = this.store.readNow((view) => replicatedPartnerOf(view, instance));
       if (partner !== undefined) return stranded(plan, `It fails over only together with ${shownTo(instance, partner)}, which stays`);
       const obstacle = obstacleOn(target.id, plan.instance.id);
       if (obstacle === undefined) return plan;
@@ -83,33 +87,38 @@ export class SharedFailovers {
       for (const other of others) refusals.add(other.instance, target.name);
       return stranded(plan, reason);
     };
-    const groups = this.store.readNow((view) => inGroups(arrivals, ({ instance }) => idsOf(groupOf(view, instance))));
+    const groups = inGroups(arrivals, ({ groupIds }) => groupIds);
     return groups.map((group) => wholeOrNothing(group.map((one) => confirmed(one, group))));
   }
 
-  /** @returns The IDs of the instances that were taken, and whether these are all. */
-  async takeAll(node: NodeRecord, fence: FenceRecord): Promise<{ readonly taken: ReadonlySet<number>; readonly isComplete: boolean }> {
-    const taken = new Set<number>();
-    let isComplete = true;
-    const giveUp = (instance: string | undefined, reason: string): void => {
-      isComplete = false;
-      this.log.warn({ instance, reason }, 'instance of a lost member not restarted elsewhere');
-    };
-    for (const group of (await this.plan(node, 'healing').catch((error: unknown) => giveUp(undefined, messageOf(error)))) ?? []) {
-      for (const { instance, reason, isStranded } of group) if (isStranded === true) giveUp(instance.name, reason);
-      const going = group.filter((plan) => targetOf(plan) !== undefined);
-      if (going.length === 0) continue;
-      try {
-        await this.store.transaction(async (tx) => going.forEach((plan) => take(tx, fence, plan)));
-        for (const plan of going) {
-          taken.add(plan.instance.id);
-          this.log.info({ instance: plan.instance.name, from: node.name, to: targetOf(plan) }, 'took over an instance of a lost member');
-        }
-      } catch (error) {
-        for (const { instance } of going) giveUp(instance.name, messageOf(error));
-      }
+  /** Takes each group in a transaction of its own. @param order IDs of instances. A group goes at the place of its first. */
+  async *takeEach(node: NodeRecord, fence: FenceRecord, order: readonly number[]): AsyncGenerator<Attempt> {
+    const groups = await this.plan(node, 'healing').catch((error: unknown) => this.giveUp(undefined, messageOf(error)));
+    if (groups === undefined) return yield { tried: [], taken: [], isComplete: false };
+    const places = new Map(order.map((id, place) => [id, place]));
+    const placeOf = (group: readonly InstancePlan[]): number =>
+      Math.min(...group.map(({ instance }) => places.get(instance.id) ?? order.length));
+    for (const group of groups.sort((a, b) => placeOf(a) - placeOf(b))) yield await this.takeGroup(node, fence, group);
+  }
+
+  private async takeGroup(node: NodeRecord, fence: FenceRecord, group: readonly InstancePlan[]): Promise<Attempt> {
+    const tried = group.map(({ instance }) => instance.id);
+    const stuck = group.filter(({ isStranded }) => isStranded === true);
+    const going = group.filter((plan) => targetOf(plan) !== undefined);
+    for (const { instance, reason } of stuck) this.giveUp(instance.name, reason);
+    try {
+      if (going.length > 0) await this.store.transaction(async (tx) => going.forEach((plan) => take(tx, fence, plan)));
+    } catch (error) {
+      for (const { instance } of going) this.giveUp(instance.name, messageOf(error));
+      return { tried, taken: [], isComplete: false };
     }
-    return { taken, isComplete };
+    for (const plan of going)
+      this.log.info({ instance: plan.instance.name, from: node.name, to: targetOf(plan) }, 'took over an instance of a lost member');
+    return { tried, taken: going.map(({ instance }) => instance.id), isComplete: stuck.length === 0 };
+  }
+
+  private giveUp(instance: string | undefined, reason: string): undefined {
+    this.log.warn({ instance, reason }, 'instance of a lost member not restarted elsewhere');
   }
 }
 

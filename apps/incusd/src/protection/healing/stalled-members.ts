@@ -7,6 +7,7 @@ import { StoreOf } from '../../core/store.port.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { FailoverPlans } from './failover-plans.js';
 import { leaseMsOf } from './terms.js';
+import { SlicedRead } from '../../core/sliced-read.js';
 
 const REPLAN_MS = 5_000;
 
@@ -30,9 +31,11 @@ export class StalledMembers {
     if (unconfirmedMs >= leaseMsOf(thresholdMs) / 2) return true;
     if (stalledMs < thresholdMs || nowMs - (this.plannedAtMs.get(node.id) ?? -Infinity) < REPLAN_MS) return false;
     this.plannedAtMs.set(node.id, nowMs);
-    const plans = [...(await this.plans.of(node, 'healing'))];
-    const ended = this.store.readNow((view) => plans.filter(([id]) => runsUnderLease(view, id, node.id)));
-    return ended.length > 0 && ended.every(([, { status, reason }]) => status === 'automatic' && reason === '');
+    const plans = await this.plans.of(node, 'healing');
+    const ended = await new SlicedRead(this.store).collect(plans, (view, slice) =>
+      slice.filter(({ instance }) => runsUnderLease(view, instance.id, node.id)),
+    );
+    return ended.length > 0 && ended.every(({ outlook }) => outlook.status === 'automatic' && outlook.reason === '');
   }
 }
 

@@ -4,7 +4,7 @@ import { publicMessageOf } from '@incus/base/fault.js';
 import { isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { type InstanceRecord, listInstancesByIds } from '@incus/db/repositories/instances/instances.repository.js';
 import { findReplica } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
@@ -21,6 +21,7 @@ import { VolumeTrees } from '../replication/core/volume-trees.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../core/store.port.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { SLICE, SlicedRead, slicesOf } from '../../core/sliced-read.js';
 
 /** A start would create its directory empty, and the user has not said that its content may be lost. */
 const needsContent = (disk: ConfigMap): boolean =>
@@ -64,9 +65,12 @@ export class StartObstacles {
   /** @param onlyData Only directories that a start would create empty count. @returns By ID, for the instances that would not start. */
   async of(ids: readonly number[], onlyData = false): Promise<Record<string, string>> {
     const found: Record<string, string> = {};
-    for (const instance of this.store.readNow((view) => ids.flatMap((id) => findInstanceById(view, id) ?? []))) {
-      const obstacle = await (onlyData ? this.missingPath(instance, true) : this.obstacleOf(instance)).catch(publicMessageOf);
-      if (obstacle !== undefined) found[instance.id] = obstacle;
+    const read = new SlicedRead(this.store);
+    for (const slice of slicesOf(ids, SLICE)) {
+      for (const instance of await read.collect(slice, listInstancesByIds)) {
+        const obstacle = await (onlyData ? this.missingPath(instance, true) : this.obstacleOf(read, instance)).catch(publicMessageOf);
+        if (obstacle !== undefined) found[instance.id] = obstacle;
+      }
     }
     return found;
   }
@@ -77,15 +81,15 @@ export class StartObstacles {
       : 'Put its data there, or use a volume';
   }
 
-  private async obstacleOf(instance: InstanceRecord): Promise<string | undefined> {
+  private async obstacleOf(read: SlicedRead, instance: InstanceRecord): Promise<string | undefined> {
     for (const { type, pool } of Object.values(instance.expandedDevices)) if (type === 'disk' && pool) this.mounts.usable(pool);
     await this.drivers.requireType(instance.type);
-    return (await this.missingPath(instance, false)) ?? this.missingTree(instance);
+    return (await this.missingPath(instance, false)) ?? this.missingTree(read, instance);
   }
 
   private async missingPath({ project, expandedDevices }: InstanceRecord, onlyData: boolean): Promise<string | undefined> {
-    const { config } = this.store.readNow((view) => getProject(view, project));
-    const isMissing = async (path: string): Promise<boolean> => (onlyData ? wouldCreate(config, path) : !(await isPresent(path)));
+    const restrictions = (): ConfigMap => this.store.readNow((view) => getProject(view, project)).config;
+    const isMissing = async (path: string): Promise<boolean> => (onlyData ? wouldCreate(restrictions(), path) : !(await isPresent(path)));
     for (const [name, device] of Object.entries(expandedDevices)) {
       const path = onlyData && !needsContent(device) ? undefined : hostPathOf(device);
       if (path === undefined || !(await unlessLate(path, isMissing))) continue;
@@ -94,9 +98,10 @@ export class StartObstacles {
     return undefined;
   }
 
-  private async missingTree(instance: InstanceRecord): Promise<string | undefined> {
+  private async missingTree(read: SlicedRead, instance: InstanceRecord): Promise<string | undefined> {
     const rowNow = () => this.store.readNow((view) => findReplica(view, instance.id, this.thisMember.id));
-    const [row, { volumes, standIns }] = [rowNow(), this.store.readNow((view) => planReplication(view, instance, isSharedPool))];
+    const { volumes, standIns, replicas } = read.now((view) => planReplication(view, instance, isSharedPool));
+    const row = replicas.find(({ nodeId }) => nodeId === this.thisMember.id);
     if (row === undefined) return undefined;
     for (const volume of volumes) {
       const pool = this.mounts.usable(volume.pool);

@@ -6,8 +6,16 @@ import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { idsOf } from '../../projects/sets/workload-groups.js';
 import { createsDirectories, needsHostPaths, StartObstacles } from './start-obstacles.js';
+import { slicesOf } from '../../core/sliced-read.js';
 
 const ANSWER_MS = 5_000;
+/** A member looks at its disk for each instance, and has to answer in time. */
+const ASKED_AT_ONCE = 200;
+
+export interface Arrival {
+  readonly instance: InstanceRecord;
+  readonly targets: readonly NodeRecord[];
+}
 
 /** Why a member could not start an instance. */
 export type ObstacleLookup = (nodeId: number, instanceId: number) => string | undefined;
@@ -29,11 +37,8 @@ export class TargetObstacles {
     @Inject(StartObstacles) private readonly own: StartObstacles,
   ) {}
 
-  /** Asks each member once. */
-  async of(
-    arrivals: readonly { readonly instance: InstanceRecord; readonly targets: readonly NodeRecord[] }[],
-    asker: Asker,
-  ): Promise<ObstacleLookup> {
+  /** Asks the members side by side. */
+  async of(arrivals: readonly Arrival[], asker: Asker): Promise<ObstacleLookup> {
     const nodes = new Map(arrivals.flatMap(({ targets }) => targets).map((node) => [node.id, node]));
     const ask = async (node: NodeRecord) => {
       const instances = arrivals.flatMap(({ instance, targets }) => (targets.some(({ id }) => id === node.id) ? instance : []));
@@ -49,15 +54,24 @@ export class TargetObstacles {
     // Release 0.3.0 ignores `only_data`, and has no option that accepts an empty directory.
     if (onlyData && !this.peers.gate.has('stackData')) return {};
     const asked = instances.filter((one) => (onlyData ? createsDirectories(one) : asker !== 'tenant' || !needsHostPaths(one)));
-    if (asked.length === 0) return {};
+    const found: Record<string, string> = {};
+    let answered = 0;
     try {
-      if (target.id === this.thisMember.id) return await this.own.of(idsOf(asked), onlyData);
-      if (!this.peers.gate.answers(target, 'startObstacles')) return {};
-      if (!this.peers.isReachable(target)) throw new Fault('unavailable', 'It cannot be reached');
-      return await this.peers.call(target, 'startObstacles', { ids: idsOf(asked), only_data: onlyData }, { timeoutMs: ANSWER_MS });
+      for (const some of slicesOf(asked, ASKED_AT_ONCE)) {
+        Object.assign(found, await this.ask(target, idsOf(some), onlyData));
+        answered += some.length;
+      }
     } catch (error) {
-      const unsure = asker === 'healing' ? asked.filter(createsDirectories) : asked;
-      return Object.fromEntries(unsure.map(({ id }) => [id, publicMessageOf(error)]));
+      const unsure = asked.slice(answered).filter((one) => asker !== 'healing' || createsDirectories(one));
+      for (const { id } of unsure) found[id] = publicMessageOf(error);
     }
+    return found;
+  }
+
+  private async ask(target: NodeRecord, ids: number[], onlyData: boolean): Promise<Readonly<Record<string, string>>> {
+    if (target.id === this.thisMember.id) return this.own.of(ids, onlyData);
+    if (!this.peers.gate.answers(target, 'startObstacles')) return {};
+    if (!this.peers.isReachable(target)) throw new Fault('unavailable', 'It cannot be reached');
+    return this.peers.call(target, 'startObstacles', { ids, only_data: onlyData }, { timeoutMs: ANSWER_MS });
   }
 }

@@ -45,7 +45,7 @@ export class ProtectionSetup {
   private async untilAutomatic({ caller, note }: Run, instances: readonly InstanceRecord[]): Promise<void> {
     for (const deadlineMs = performance.now() + PROOF_MS; ; await clock.sleep(LOOK_MS, caller.signal)) {
       const outlook = await this.outlook.all(may(caller, 'can_edit', SERVER));
-      const found = instances.map(({ id, name }) => ({ name, ...outlook.get(id) }));
+      const found = instances.map(({ id, name }) => ({ name, ...outlook.get(id)?.outlook }));
       const lacking = found.find(({ status }) => status !== 'automatic');
       if (lacking === undefined) {
         for (const { name, member = '', reason } of found)

@@ -1,16 +1,18 @@
 /** Joins the outlooks with the objects of the database. */
 import type { FailoverProtection, Protection, RestoreProtection } from '@incus/api/cluster/protection.js';
-import { listInstances } from '@incus/db/repositories/instances/instances.repository.js';
-import { planReplication } from '@incus/db/repositories/replication/replication-plans.js';
+import { idsByName } from '@incus/db/repositories/instances/instance-ids.js';
+import { type InstanceRecord, listInstancesByIds } from '@incus/db/repositories/instances/instances.repository.js';
 import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
-import type { View } from '@incus/db/store/store.js';
-import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import type { ObjectOutlook, Outlook } from '../backups/restore-outlook.js';
 import { customVolumes } from '../backups/server/lost-content.js';
 import { type FailoverGap, noFailover } from '../healing/failover-plans.js';
 import { rootPool } from '../../instances/core/device-selectors.js';
+import type { Outlooks } from './failover-outlook.js';
+import type { SlicedRead } from '../../core/sliced-read.js';
 
+/** A row needs no planning. */
+const ROWS_AT_ONCE = 100;
 const ALONE = noFailover('none', 'not-clustered', 'The server is not in a cluster');
 /** The reason itself may name an instance of a different project. */
 const OF_USER = 'It goes with the instance that uses it';
@@ -24,13 +26,13 @@ const restoresOf = (outlook: ObjectOutlook | undefined): RestoreProtection[] =>
     ...{ proven_at: (restorableTo && drill?.passedAt) ?? null, drill_error: drill?.error ?? '' },
   }));
 
-/** @param failovers By the ID of the instance. @param backups Undefined: nothing is known about them. */
-export function protectionRows(
-  view: View,
+/** @param backups Undefined: nothing is known about them. */
+export async function protectionRows(
+  read: SlicedRead,
   isClustered: boolean,
-  failovers: ReadonlyMap<number, FailoverProtection>,
+  failovers: Outlooks,
   backups: Outlook | undefined,
-): Protection[] {
+): Promise<Protection[]> {
   const place = ({ name, project, location }: Pick<Protection, 'name' | 'project' | 'location'>) => ({
     name,
     project,
@@ -39,11 +41,11 @@ export function protectionRows(
   const orNone = (failover: FailoverProtection | undefined, gap: FailoverGap, reason: string): FailoverProtection =>
     isClustered ? (failover ?? noFailover('none', gap, reason)) : ALONE;
   const ofVolumes = new Map<number, FailoverProtection>();
-  const instances = listInstances(view, undefined).map((instance): Protection => {
-    const failover = failovers.get(instance.id);
+  const rowOf = (instance: InstanceRecord): Protection => {
+    const { outlook: failover, volumeIds = [] } = failovers.get(instance.id) ?? {};
     // A volume of two instances goes with the one that can fail over.
     if (failover !== undefined)
-      for (const { id } of planReplication(view, instance, isSharedPool).volumes)
+      for (const id of volumeIds)
         if (ofVolumes.get(id)?.status !== 'automatic')
           ofVolumes.set(id, {
             ...failover,
@@ -55,9 +57,11 @@ export function protectionRows(
       failover: orNone(failover, 'not-replicated', 'It is neither replicated nor on a shared pool'),
       restores: restoresOf(backups?.instances.get(instance.id)),
     };
-  });
-  const volumes = customVolumes(view).map(
-    (volume): Protection => ({
+  };
+  const instances = await read.collect(read.now(idsByName), (view, slice) => listInstancesByIds(view, slice).map(rowOf), ROWS_AT_ONCE);
+  const volumes = await read.map(
+    read.now(customVolumes),
+    (view, volume): Protection => ({
       ...{ type: 'volume', ...place(volume), pool: volume.pool },
       failover: orNone(
         sharedDriverOf(view, volume.pool) === undefined ? ofVolumes.get(volume.id) : EVERYWHERE,
@@ -67,12 +71,14 @@ export function protectionRows(
       restores: restoresOf(backups?.volumes.get(volume.id)),
     }),
   );
-  const buckets = listBuckets(view, {}).map(
-    (bucket): Protection => ({
-      ...{ type: 'bucket', ...place({ ...bucket, location: bucket.location ?? '' }), pool: bucket.pool },
-      failover: orNone(bucket.nodeId === null ? EVERYWHERE : undefined, 'not-replicable', 'Buckets in local pools are not replicated'),
-      restores: restoresOf(backups?.buckets.get(bucket.id)),
-    }),
-  );
+  const buckets = read
+    .now((view) => listBuckets(view, {}))
+    .map(
+      (bucket): Protection => ({
+        ...{ type: 'bucket', ...place({ ...bucket, location: bucket.location ?? '' }), pool: bucket.pool },
+        failover: orNone(bucket.nodeId === null ? EVERYWHERE : undefined, 'not-replicable', 'Buckets in local pools are not replicated'),
+        restores: restoresOf(backups?.buckets.get(bucket.id)),
+      }),
+    );
   return [...instances, ...volumes, ...buckets];
 }

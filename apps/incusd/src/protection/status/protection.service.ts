@@ -21,11 +21,13 @@ import { StoreOf } from '../../core/store.port.js';
 import { FailoverOutlook } from './failover-outlook.js';
 import { protectionRows } from './protection-rows.js';
 import { withRemedies } from './gap-remedies.js';
+import { SlicedRead } from '../../core/sliced-read.js';
 
 /** For health and metrics, a repository is listed again after so long: each listing costs requests, which may cost money. */
 const KEPT_MS = { fine: 900_000, troubled: 60_000 };
 /** They do not wait longer for a listing. The next look has its result. */
 const WAIT_MS = 2_000;
+const SHOWN_AT_ONCE = 200;
 const FEATURES = { volume: 'storage.volumes', bucket: 'storage.buckets' } as const;
 
 /** What health and metrics judge. */
@@ -40,6 +42,18 @@ const serverBackupsOf = (view: View): string =>
   listBackupJobs(view)
     .flatMap(({ kind, backup }) => (kind === 'server' ? [backup] : []))
     .join();
+
+function filterFor(caller: Caller, view: View): (row: Protection) => boolean {
+  const filters = { volume: seesInherited(view, caller, FEATURES.volume), bucket: seesInherited(view, caller, FEATURES.bucket) };
+  const projects = {
+    volume: caller.allProjects ? undefined : effectiveProject(view, caller.project, FEATURES.volume),
+    bucket: caller.allProjects ? undefined : effectiveProject(view, caller.project, FEATURES.bucket),
+  };
+  return ({ type, project, name }) =>
+    type === 'instance'
+      ? (caller.allProjects || project === caller.project) && sees(caller, type, project, name)
+      : project === (projects[type] ?? project) && filters[type](project, name);
+}
 
 /** `GET /1.0/x-protection`. */
 @Injectable()
@@ -74,16 +88,11 @@ export class ProtectionService {
     if (outlook === undefined)
       throw new Fault('internal', 'The backup repositories could not be compared with the database. See the log of the daemon');
     const failovers = await this.failovers.all(may(caller, 'can_edit', SERVER));
-    return this.store.readNow((view) => {
-      const filters = { volume: seesInherited(view, caller, FEATURES.volume), bucket: seesInherited(view, caller, FEATURES.bucket) };
-      const rows = protectionRows(view, this.thisMember.isClustered, failovers, outlook).filter(({ type, project, name }) =>
-        type === 'instance'
-          ? (caller.allProjects || project === caller.project) && sees(caller, type, project, name)
-          : (caller.allProjects || project === effectiveProject(view, caller.project, FEATURES[type])) && filters[type](project, name),
-      );
-      const silent = outlook.repositories.flatMap(({ name, problem }) => (problem === '' ? [] : name));
-      return rows.map((row) => withRemedies(row, silent));
-    });
+    const read = new SlicedRead(this.store);
+    const rows = await protectionRows(read, this.thisMember.isClustered, failovers, outlook);
+    const silent = outlook.repositories.flatMap(({ name, problem }) => (problem === '' ? [] : name));
+    const isShown = read.now((view) => filterFor(caller, view));
+    return read.collect(rows, (_view, slice) => slice.filter(isShown).map((row) => withRemedies(row, silent)), SHOWN_AT_ONCE);
   }
 
   /** Needs no quorum. Without healing and repositories it does next to nothing. @param seesHosts See {@link FailoverOutlook.all}. */
@@ -96,7 +105,7 @@ export class ProtectionService {
     const outlook = repositories.length === 0 ? undefined : this.kept?.outlook;
     const failovers = hasHealing ? await this.failovers.all(seesHosts) : new Map();
     return {
-      objects: this.store.readNow((view) => protectionRows(view, this.thisMember.isClustered, failovers, outlook)),
+      objects: await protectionRows(new SlicedRead(this.store), this.thisMember.isClustered, failovers, outlook),
       lacksServerBackup: outlook?.lacksServerBackup,
       repositories: (outlook?.repositories ?? []).filter(({ name }) => repositories.some((one) => one.name === name)),
     };

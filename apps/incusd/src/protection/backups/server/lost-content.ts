@@ -27,7 +27,7 @@ const withoutVolatile = (config: ConfigMap): ConfigMap =>
   Object.fromEntries(Object.entries(config).filter(([key]) => !key.startsWith('volatile.')));
 
 export const customVolumes = (view: View): StorageVolumeRecord[] =>
-  storagePoolNames(view).flatMap((pool) => listStorageVolumes(view, pool).filter(({ type }) => type === 'custom'));
+  storagePoolNames(view).flatMap((pool) => listStorageVolumes(view, pool, 'custom'));
 
 export function lostContent(view: View, nodes: readonly NodeRecord[], manifest: Manifest): (LostMember | LostObject)[] {
   const isClustered = nodes.some(({ identity }) => identity !== undefined);
