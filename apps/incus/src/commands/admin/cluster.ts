@@ -18,7 +18,7 @@ export const cluster = command({
       cli.exitCode = 1;
       return;
     }
-    const { error, status } = spawnSync(program, ['admin', 'cluster', ...args], { stdio: 'inherit' });
+    const { error, status } = spawnSync(program, ['admin', 'cluster', ...args, ...(cli.quiet ? ['--quiet'] : [])], { stdio: 'inherit' });
     if (error) throw startFailure(program, error, 'Reinstall the package of the daemon');
     cli.exitCode = status ?? 1;
   },
