@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { METRICS_PORT } from '@incus/api/server/metrics.js';
 import { Fault } from '@incus/base/fault.js';
 import { joinHostPort, parseHostPort } from '@incus/base/host-port.js';
 import { Connection } from '../sqlite/connection.js';
@@ -62,6 +63,8 @@ export class OfflineMember {
       if (own === undefined) return;
       connection.run("UPDATE config SET value = ? WHERE key = 'cluster.https_address'", own.address);
       connection.run("UPDATE config SET value = ? WHERE key = 'core.https_address' AND value = ?", apiAddress(own), own.oldAddress);
+      const metrics = movedListener(this.local.config()['core.metrics_address'] ?? '', own);
+      connection.run("UPDATE config SET value = ? WHERE key = 'core.metrics_address'", metrics);
       connection.run('UPDATE raft_log SET listen = ?', own.raftAddress);
     })();
     this.local.checkpoint();
@@ -87,6 +90,13 @@ function giveUp(connection: Connection, members: readonly GivenUp[]): void {
 /** Clients find the server where they did, unless its host has another address now: then nothing listens at the old one. */
 function apiAddress({ oldAddress, address }: RaftMove): string {
   return joinHostPort(parseHostPort(address).host, parseHostPort(oldAddress).port);
+}
+
+/** A listener on the member's old host moves with it. @param listener It may lack a port. */
+export function movedListener(listener: string, { oldAddress, address }: Pick<RaftMove, 'oldAddress' | 'address'>): string {
+  if (listener === '') return listener;
+  const { host, port } = parseHostPort(listener, METRICS_PORT);
+  return host === parseHostPort(oldAddress).host ? joinHostPort(parseHostPort(address).host, port) : listener;
 }
 
 /** An earlier move that never got into the database keeps what the database has. */
