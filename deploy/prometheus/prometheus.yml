@@ -14,6 +14,9 @@ rule_files:
 scrape_configs:
   - job_name: incus
     metrics_path: /1.0/metrics
+    # Only one member serves the series of projects, which are the same on all.
+    params:
+      x-once: ["true"]
     scheme: https
     # In incus_cluster_member_*, the label "member" names the member that a series is about.
     honor_labels: true

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { HealthReport } from '@incus/api/cluster/health.js';
 import type { CommandResult } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
+import { freeClusterPort } from '../fixtures/free-port.js';
 import { until } from '../fixtures/until.js';
 
 jest.setTimeout(120_000);
@@ -106,6 +107,22 @@ test('a support bundle has the files of all members and none of the planted secr
   const keyLines = keys.flatMap((key) => key.split('\n').filter((line) => /^[\w+/=]{16,}$/.test(line)));
   expect(['PLANTED', ...tokens, ...inTokens, ...keyLines].filter((secret) => text.includes(secret))).toEqual([]);
   expect(ours(1, 'admin', 'support-bundle', file)).toMatchObject({ status: 1, stderr: expect.stringContaining('already exists') });
+});
+
+test('discovery on a metrics address names the metrics addresses of the members that have one', async () => {
+  const [first, second] = [`127.0.0.1:${await freeClusterPort()}`, `127.0.0.1:${await freeClusterPort()}`];
+  const third = cluster.ok(3, 'config', 'get', 'cluster.https_address').trim();
+  cluster.ok(1, 'config', 'set', `core.metrics_address=${first}`, 'core.metrics_authentication=false');
+  cluster.ok(2, 'config', 'set', `core.metrics_address=${second}`);
+  const targets = (): string => {
+    const text = execFileSync('curl', ['-sk', '--noproxy', '*', `https://${first}/1.0/metrics/targets`], { encoding: 'utf8' });
+    return (JSON.parse(text) as { targets: string[] }[]).flatMap((group) => group.targets).join();
+  };
+  await until(() => targets() === [first, second, third].join(), 20_000, 'both metrics addresses');
+  cluster.ok(2, 'config', 'unset', 'core.metrics_address');
+  await until(() => !targets().includes(second), 20_000, 'the removal of one');
+  expect(targets().split(',')).toHaveLength(3);
+  cluster.ok(1, 'config', 'set', 'core.metrics_address=', 'core.metrics_authentication=');
 });
 
 test('a frozen member is reported, and so is the loss of the quorum', async () => {

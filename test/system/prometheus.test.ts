@@ -130,6 +130,12 @@ describeIf(hasPrometheus, 'needs Prometheus')('Prometheus', () => {
     expect(await query('count(incus_procs_total{name="c-m2"})')).toMatchObject([{ value: [expect.any(Number), '1'] }]);
   }, 60_000);
 
+  test('gets the series of a project from one member', async () => {
+    const counts = (): Promise<readonly Found[]> => query('incus_project_resources_total{resource="containers"}');
+    await until(async () => (await counts()).length === 1, 30_000, 'one series');
+    expect(await counts()).toMatchObject([{ metric: { member: 'm1' }, value: [expect.any(Number), '3'] }]);
+  }, 60_000);
+
   // What Grafana's public dashboard 19727 asks for, by series.
   const SELECT = 'job="incus",project="default"';
   const COUNTERS = ['disk_read_bytes', 'disk_written_bytes', 'disk_reads_completed', 'disk_writes_completed'];

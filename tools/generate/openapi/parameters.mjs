@@ -41,6 +41,8 @@ const QUERY = {
   'events?type': [text, 'Event types, separated by commas: `logging`, `operation`, `lifecycle`, `network-acl`.'],
   'x-departs': [flag, 'Between members: the target of this migration takes the volume, and the source then removes its files.'],
   'x-force': [flag, 'Kills the instance first, if it runs.'],
+  'x-once': [flag, 'Only one member of a cluster serves the series of projects.'],
+  'x-count-snapshots': [flag, 'With `recursion=2`: `x_snapshot_count` instead of `snapshots` and `backups`.'],
   'x-audit?after': [integer, 'Only the entries after this ID.'],
   'x-audit?before': [integer, 'Only the entries before this ID.'],
   'output?stdout': [integer, 'The `end` of `stdout` in an earlier reply. Default: 0.'],

@@ -69,6 +69,7 @@ import { BgpSpeaker } from '../networks/bgp/bgp-speaker.js';
 import { DnsServer } from '../networks/dns/dns-server.js';
 import { InstanceNeeds } from '../instances/ports/instance-needs.js';
 import { FirewallsReconciler } from '../networks/reconcile/firewalls.reconciler.js';
+import { MetricsAddressReconciler } from '../monitoring/metrics/metrics-address.reconciler.js';
 import { MeshEndpointReconciler } from '../networks/mesh/mesh-endpoint.reconciler.js';
 import { MeshPortsReconciler } from '../networks/mesh/mesh-ports.reconciler.js';
 import { OverlayReconciler } from '../networks/ovn/overlay.reconciler.js';
@@ -283,6 +284,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(AcmeRenewal),
     nest.get(RouteCertificatesReconciler),
     { start: () => listenForHttps(https, server, handlers, log), stop: () => https.close() },
+    nest.get(MetricsAddressReconciler),
     {
       start: () => dns.listenOn(server.config()['core.dns_address'] ?? '').catch(logFailure('could not start the DNS server')),
       stop: () => dns.close(),

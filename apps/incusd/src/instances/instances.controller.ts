@@ -1,4 +1,5 @@
 import { Controller, Get, Inject, Post, Put } from '@nestjs/common';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import {
   type InstancePost,
@@ -37,7 +38,8 @@ export class InstancesController {
     if (type === '' && query.recursion === 1 && query.filter === '') return syncText(await this.instances.listText(caller));
     const isWanted = (instance: { readonly type: string }): boolean => type === '' || instance.type === type;
     if (query.recursion < 2) return listReply((await this.instances.list(caller)).filter(isWanted), query, url);
-    return sync(filtered((await this.instances.listFull(caller)).filter(isWanted), query.filter));
+    const full = isTrue(all.get('x-count-snapshots') ?? '') ? this.instances.listWithCounts(caller) : this.instances.listFull(caller);
+    return sync(filtered((await full).filter(isWanted), query.filter));
   }
 
   @Put()

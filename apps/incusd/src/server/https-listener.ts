@@ -1,3 +1,4 @@
+import type { IncomingMessage } from 'node:http';
 import { Injectable } from '@nestjs/common';
 import { joinHostPort } from '@incus/base/host-port.js';
 import type { HandedListeners } from '@incus/drivers/host/sockets/handed-listeners.js';
@@ -8,11 +9,11 @@ import { ServerCertificate } from '../core/member/certificate.js';
 import { invalid } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { apiRoute } from '@incus/drivers/network/floating/address-guard.js';
+import { METRICS_PORT } from '@incus/api/server/metrics.js';
 import { ingressSettings } from '@incus/api/ingress/settings.js';
 import { API_ADDRESS_KEY, serviceAddresses } from '../networks/listeners/listener-checks.js';
 
 const HTTPS_PORT = 8443;
-const METRICS_PORT = 9100;
 const defaultPort = (slot: Slot): number => (slot === 'metrics' ? METRICS_PORT : HTTPS_PORT);
 
 /** Where the API is served over TLS; empty: not there. */
@@ -42,6 +43,8 @@ type Slot = keyof ListenAddresses;
 export class HttpsListener {
   /** Whether the host has an address only for a while, and on behalf of something else. */
   isForeign: (address: string) => boolean = () => false;
+  /** Called after a listener has moved. */
+  onMoved: () => void = () => undefined;
   private readonly current = new Map<Slot, Current>();
   private wanted: ListenAddresses = { api: '', cluster: '', metrics: '' };
   private handlers: Handlers | undefined;
@@ -72,6 +75,12 @@ export class HttpsListener {
     return this.current.get('api');
   }
 
+  /** Of the listener for metrics, with its port. */
+  get metricsAddress(): string | undefined {
+    const metrics = this.current.get('metrics');
+    return metrics === undefined ? undefined : joinHostPort(metrics.host, metrics.port);
+  }
+
   /** Where clients reach the API: a wildcard address stands for every address of the host. */
   addresses(): string[] {
     const { address } = this;
@@ -95,6 +104,8 @@ export class HttpsListener {
     } catch (error) {
       await this.move(before);
       throw error;
+    } finally {
+      this.onMoved();
     }
     this.wanted = wanted;
   }
@@ -164,11 +175,16 @@ const portOf = (slot: Slot, text: string): number => parseListenAddress(text, de
 /** Paths that exist at the address for figures. */
 const METRICS_PATHS: ReadonlySet<string> = new Set(['/', '/1.0', '/1.0/metrics', '/1.0/metrics/targets']);
 
+const metricsRequests = new WeakSet<IncomingMessage>();
+
+export const cameToMetricsAddress = (request: IncomingMessage): boolean => metricsRequests.has(request);
+
 function metricsOnly(handlers: Handlers): Handlers {
   const { isTrustedProxy: _noProxies, ...observers } = handlers;
   return {
     ...observers,
     request: (request, response) => {
+      metricsRequests.add(request);
       if (METRICS_PATHS.has((request.url ?? '').split('?')[0] ?? '')) return handlers.request(request, response);
       return void response.writeHead(404, { 'content-type': 'application/json' }).end(errorBody(404, 'Not Found'));
     },
@@ -176,7 +192,7 @@ function metricsOnly(handlers: Handlers): Handlers {
   };
 }
 
-const WILDCARDS: ReadonlySet<string> = new Set(['', '::', '0.0.0.0']);
+export const WILDCARDS: ReadonlySet<string> = new Set(['', '::', '0.0.0.0']);
 
 /** Whether whoever listens on `by` is reached at `address` too. */
 export function isCovered(address: string, by: string): boolean {

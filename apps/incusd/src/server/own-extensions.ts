@@ -128,4 +128,8 @@ export const OWN: readonly string[] = [
   'x_runs',
   // `restart`, `pull` and `services` of `/1.0/x-stacks/NAME`, `x_application` of an exec, and `times` of `x-output`.
   'x_stack_commands',
+  // `x-count-snapshots` of `/1.0/instances`.
+  'x_snapshot_counts',
+  // `x-once` of `/1.0/metrics`.
+  'x_metrics_once',
 ];

@@ -74,6 +74,8 @@ export interface InstanceFull extends Instance {
   backups: InstanceBackup[] | null;
   state: InstanceState | null;
   snapshots: InstanceSnapshot[] | null;
+  /** Only in a list with `x-count-snapshots`, which has no `snapshots` and no `backups`. */
+  x_snapshot_count?: number;
 }
 
 /** Where a new instance comes from. `type` is image, migration, copy or none. */

@@ -16,6 +16,8 @@ CREATE INDEX storage_volumes_snapshots_expiry_idx ON storage_volumes_snapshots (
 CREATE INDEX backup_jobs_runner_id_idx ON backup_jobs (runner_id) WHERE runner_id IS NOT NULL;
 CREATE INDEX replicas_changing_idx ON replicas (node_id) WHERE state <> 'copy';
 CREATE INDEX renamed_services_instance_id_idx ON renamed_services (instance_id);
+CREATE TABLE nodes_metrics_addresses (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, node_id INTEGER NOT NULL, address TEXT NOT NULL,
+  UNIQUE (node_id), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
 `,
   sqlWhenFrom: Object.fromEntries(Array.from({ length: 25 }, (_, index) => [index + 1, KEEP_DEFAULTS])),
 };

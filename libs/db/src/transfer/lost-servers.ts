@@ -57,6 +57,7 @@ const EMPTIED = [
     'nodes_declared_off',
     'nodes_awaited',
     'nodes_renewals',
+    'nodes_metrics_addresses',
     'cluster_shutdown_members',
   ],
   ...['nodes_restarts', 'nodes_tentative_fences', 'workflows'],

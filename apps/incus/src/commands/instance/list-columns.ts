@@ -88,7 +88,7 @@ const COLUMNS: Readonly<Record<string, InstanceColumn>> = {
   p: { name: 'PID', needs: 'state', show: (it) => whenActive(it, it.state?.pid) },
   P: { name: 'PROFILES', show: (it) => (it.profiles ?? []).join('\n') },
   R: { name: 'REMOTE', show: (it) => it.remote ?? '' },
-  S: { name: 'SNAPSHOTS', needs: 'snapshots', show: (it) => String(it.snapshots?.length ?? 0) },
+  S: { name: 'SNAPSHOTS', needs: 'snapshots', show: (it) => String(it.x_snapshot_count ?? it.snapshots?.length ?? 0) },
   s: { name: 'STATE', show: (it) => it.status.toUpperCase() },
   t: { name: 'TYPE', show: typeText },
   u: { name: 'CPU USAGE', needs: 'state', show: (it) => positive(it, it.state?.cpu.usage, (value) => `${Math.floor(value / 1e9)}s`) },

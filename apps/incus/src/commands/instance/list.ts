@@ -19,6 +19,8 @@ import type { InstanceColumn, ListedInstance } from './list-columns.js';
 import { instanceTest, needsState, serverFilter } from './list-filter.js';
 import { LIST_HELP } from './list-help.js';
 
+const TABLE_FORMATS = /^(table|csv|compact|markdown)(,|$)/;
+
 export const list = command({
   name: 'list',
   aliases: ['ls'],
@@ -44,7 +46,7 @@ incus list -c ns,user.comment:comment
     const { remote, filters } = remoteAndFilters(cli.config, args);
     // Whether the server is clustered only decides about one column, so the instances are asked for at the same time.
     const guess = instanceColumns(flags, true);
-    const wanted = { allProjects: flags['all-projects'], filters };
+    const wanted = { allProjects: flags['all-projects'], filters, isTable: TABLE_FORMATS.test(flags.format) };
     const instancesOf = async (name: string): Promise<ListedInstance[]> => {
       const client = await cli.server(name);
       const found = (await fetchInstances(client, guess, wanted)).filter(instanceTest(filters));
@@ -82,6 +84,8 @@ async function ofAllRemotes(config: ClientConfig, instancesOf: (remote: string) 
 interface Wanted {
   readonly allProjects: boolean;
   readonly filters: readonly string[];
+  /** It shows only the number of snapshots. A server that cannot count them sends them. */
+  readonly isTable: boolean;
 }
 
 /** Everything in one request where a column or a filter needs it; plain instances otherwise. */
@@ -91,6 +95,7 @@ async function fetchInstances(client: IncusClient, columns: readonly InstanceCol
     query: {
       recursion: needsMore ? 2 : 1,
       filter: serverFilter(wanted.filters) || undefined,
+      'x-count-snapshots': needsMore && wanted.isTable ? 'true' : undefined,
       'all-projects': wanted.allProjects ? 'true' : undefined,
     },
   });

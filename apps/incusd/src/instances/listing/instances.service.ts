@@ -7,6 +7,7 @@ import { instanceEtag } from '@incus/api/server/etag-values.js';
 import {
   type InstanceSnapshotRecord,
   listInstanceSnapshots,
+  snapshotCounts,
   snapshotsByInstance,
 } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { type BackupRecord, instanceBackups } from '@incus/db/repositories/storage/exports.repository.js';
@@ -98,27 +99,39 @@ export class InstancesService {
 
   async listFull(caller: Caller): Promise<InstanceFull[]> {
     const scope = this.scope(caller);
-    const [all, snapshots, backups] = await this.store.read((view) => [
+    const [records, snapshots, backups] = await this.store.read((view) => [
       listInstances(view, scope),
       snapshotsByInstance(view, scope),
       instanceBackups.byOwner(view),
     ]);
+    return this.withStates(caller, records, (record, remote) =>
+      this.fullOf(caller, record, snapshots.get(record.id) ?? [], backups.get(record.id) ?? [], remote),
+    );
+  }
+
+  /** What a table needs. Its size does not grow with the snapshots. */
+  async listWithCounts(caller: Caller): Promise<InstanceFull[]> {
+    const scope = this.scope(caller);
+    const [records, counts] = await this.store.read((view) => [listInstances(view, scope), snapshotCounts(view, scope)]);
+    return this.withStates(caller, records, async (record, remote) => ({
+      ...(await this.fullOf(caller, record, [], [], remote)),
+      backups: null,
+      snapshots: null,
+      x_snapshot_count: counts.get(record.id) ?? 0,
+    }));
+  }
+
+  private async withStates(
+    caller: Caller,
+    all: readonly InstanceRecord[],
+    render: (record: InstanceRecord, remote: RemoteInstance | undefined) => Promise<InstanceFull>,
+  ): Promise<InstanceFull[]> {
     const records = all.filter((record) => sees(caller, 'instance', record.project, record.name));
     const remote = await this.remote.ask(records, true);
-    const full: InstanceFull[] = new Array<InstanceFull>(records.length);
-    const indexes = records.keys();
+    const full = new Array<InstanceFull>(records.length);
+    const entries = records.entries();
     const worker = async (): Promise<void> => {
-      for (const index of indexes) {
-        const record = records[index];
-        if (record !== undefined)
-          full[index] = await this.fullOf(
-            caller,
-            record,
-            snapshots.get(record.id) ?? [],
-            backups.get(record.id) ?? [],
-            remote.get(record.id),
-          );
-      }
+      for (const [index, record] of entries) full[index] = await render(record, remote.get(record.id));
     };
     await Promise.all(Array.from({ length: STATE_CONCURRENCY }, worker));
     return full;

@@ -73,6 +73,8 @@ describe('a snapshot', () => {
     expect(((await slice.ok('GET', `${C1}/snapshots?recursion=1`)) as InstanceSnapshot[]).map(({ name }) => name)).toEqual(['z', 'a']);
     const [full] = (await slice.ok('GET', '/1.0/instances?recursion=2')) as InstanceFull[];
     expect(full?.snapshots?.map(({ name }) => name)).toEqual(['z', 'a']);
+    const [counted] = (await slice.ok('GET', '/1.0/instances?recursion=2&x-count-snapshots=true')) as InstanceFull[];
+    expect(counted).toMatchObject({ x_snapshot_count: 2, snapshots: null, state: { status: 'Stopped' } });
   });
 
   test('is named by snapshots.pattern, and concurrent snapshots get different names', async () => {

@@ -3,10 +3,13 @@ import { TLSSocket } from 'node:tls';
 import { Controller, Get, Inject } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
+import { isTrue } from '@incus/api/values/go-text.js';
+import { joinHostPort } from '@incus/base/host-port.js';
 import type { Caller } from '../../core/access/caller.js';
 import { fingerprintOf } from '../../core/http/identify.js';
 import { raw, type Reply } from '../../core/http/reply.js';
 import { CallerOf, HttpRequest, QueryOf } from '../../core/http/request.js';
+import { cameToMetricsAddress } from '../../server/https-listener.js';
 import { MetricsService } from './metrics.service.js';
 
 @Controller('1.0/metrics')
@@ -17,7 +20,7 @@ export class MetricsController {
   @Get()
   @RouteConfig({ anonymous: true })
   async get(@CallerOf caller: Caller, @HttpRequest request: FastifyRequest, @QueryOf query: URLSearchParams): Promise<Reply> {
-    const pieces = await this.metrics.text(caller, certificateOf(request), query.get('project') ?? '');
+    const pieces = await this.metrics.text(caller, certificateOf(request), query.get('project') ?? '', isTrue(query.get('x-once') ?? ''));
     const contentLength = pieces.reduce((sum, { length }) => sum + length, 0);
     return raw({ body: Readable.from(pieces, { objectMode: false }), contentType: 'text/plain', contentLength });
   }
@@ -26,9 +29,15 @@ export class MetricsController {
   @Get('targets')
   @RouteConfig({ anonymous: true })
   targets(@CallerOf caller: Caller, @HttpRequest request: FastifyRequest): Reply {
-    const body = JSON.stringify(this.metrics.targets(caller, certificateOf(request)));
+    const body = JSON.stringify(this.metrics.targets(caller, certificateOf(request), metricsAddressOf(request)));
     return raw({ body, contentType: 'application/json' });
   }
 }
 
 const certificateOf = ({ raw: { socket } }: FastifyRequest): string => (socket instanceof TLSSocket ? fingerprintOf(socket) : '');
+
+/** The address at which a request has reached the listener for metrics. */
+function metricsAddressOf({ raw: request }: FastifyRequest): string | undefined {
+  const { localAddress = '', localPort = 0 } = request.socket;
+  return cameToMetricsAddress(request) ? joinHostPort(localAddress.replace(/^::ffff:(?=\d+\.)/, ''), localPort) : undefined;
+}

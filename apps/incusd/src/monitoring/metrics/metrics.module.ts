@@ -12,6 +12,7 @@ import { ClusterMetrics } from './cluster-metrics.js';
 import { DaemonMetrics } from './daemon-metrics.js';
 import { HealthMetrics } from './health-metrics.js';
 import { InstanceMeasurements } from './instance-measurements.js';
+import { MetricsAddressReconciler } from './metrics-address.reconciler.js';
 import { MetricsController } from './metrics.controller.js';
 import { MetricsService } from './metrics.service.js';
 import { ServerMetrics } from './server-metrics.js';
@@ -30,6 +31,7 @@ import { FindingMetrics } from './finding-metrics.js';
     FindingMetrics,
     HealthMetrics,
     InstanceMeasurements,
+    MetricsAddressReconciler,
     MetricsService,
     ProtectionMetrics,
     RouteMetrics,

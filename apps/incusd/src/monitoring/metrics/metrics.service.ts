@@ -1,6 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
+import { metricsAddresses } from '@incus/db/repositories/cluster/nodes-metrics-addresses.repository.js';
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -13,6 +14,7 @@ import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js'
 import { StoreOf } from '../../core/store.port.js';
 import { InstanceMeasurements } from './instance-measurements.js';
 import { instanceSeries, type MeasuredInstance } from './instance-series.js';
+import { metricsTarget } from './metrics-target.js';
 import { ServerMetrics } from './server-metrics.js';
 import { HttpsListener } from '../../server/https-listener.js';
 
@@ -51,16 +53,17 @@ export class MetricsService {
 
   /**
    * @param certificate Fingerprint of what the caller showed; empty: nothing. @param project Empty: all of them
+   * @param isOnce Only one member serves the series of projects.
    * @throws Fault `forbidden` for whoever may not see figures
    */
-  async text(caller: Caller, certificate: string, project: string): Promise<readonly Buffer[]> {
+  async text(caller: Caller, certificate: string, project: string, isOnce = false): Promise<readonly Buffer[]> {
     const allowed = this.allowed(caller, certificate);
     const kept = this.measured();
     const view = JSON.stringify([project, allowed === undefined ? null : [...allowed].sort()]);
     const written = kept.texts.get(view) ?? kept.instances.then((instances) => this.write(instances, project, allowed));
     kept.texts.set(view, written);
     // The server's own series are written while the drivers measure, so the drivers' requests leave first.
-    const [pieces, own] = await Promise.all([written, turn().then(() => this.server.text(allowed))]);
+    const [pieces, own] = await Promise.all([written, turn().then(() => this.server.text(allowed, isOnce))]);
     return [...pieces, Buffer.from(`${own}# EOF\n`)];
   }
 
@@ -79,16 +82,21 @@ export class MetricsService {
     return pieces;
   }
 
-  /** Where figures are to be had, as Prometheus' HTTP service discovery wants it. @throws Fault as {@link text} */
-  targets(caller: Caller, certificate: string): readonly MetricsTarget[] {
+  /**
+   * The members, for Prometheus' HTTP service discovery.
+   * @param askedAt Where the request has arrived, if that is the listener for metrics. The targets are such listeners then.
+   * @throws Fault as {@link text}
+   */
+  targets(caller: Caller, certificate: string, askedAt: string | undefined): readonly MetricsTarget[] {
     this.allowed(caller, certificate);
     if (!this.thisMember.isClustered) {
-      const addresses = this.https.addresses();
-      return addresses.length === 0 ? [] : [{ targets: addresses.slice(0, 1), labels: { __meta_incus_member: 'none' } }];
+      const address = askedAt ?? this.https.addresses()[0];
+      return address === undefined ? [] : [{ targets: [address], labels: { __meta_incus_member: 'none' } }];
     }
+    const listeners = askedAt === undefined ? undefined : this.store.readNow(metricsAddresses);
     return nodesNow(this.store)
       .filter((node) => node.state !== 'pending')
-      .map((node) => ({ targets: [node.address], labels: { __meta_incus_member: node.name } }));
+      .map((node) => ({ targets: [metricsTarget(node.address, listeners?.get(node.id))], labels: { __meta_incus_member: node.name } }));
   }
 
   /** Projects whose instances the caller may see; undefined: all. */

@@ -136,6 +136,7 @@ describe('who may see them', () => {
     const own = await freePort();
     await slice.ok('PATCH', '/1.0', { config: { 'core.metrics_address': `127.0.0.1:${own}` } });
     expect((await remote(measurer, '/1.0/metrics', own)).body).toContain('name="c1"');
+    expect((await remote(measurer, '/1.0/metrics/targets', own)).body).toContain(`["127.0.0.1:${own}"]`);
     expect((await remote(measurer, '/1.0/instances', own)).status).toBe(404);
     expect((await remote(stranger, '/1.0/metrics', own)).status).toBe(403);
     await slice.ok('PATCH', '/1.0', { config: { 'core.metrics_authentication': 'false' } });

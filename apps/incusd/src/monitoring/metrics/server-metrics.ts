@@ -21,9 +21,11 @@ export class ServerMetrics {
   ) {}
 
   /** @param allowed The projects of a restricted caller, which gets no series about the daemon, pools or members. */
-  async text(allowed: ReadonlySet<string> | undefined): Promise<string> {
+  async text(allowed: ReadonlySet<string> | undefined, isOnce: boolean): Promise<string> {
     const own = allowed === undefined ? await Promise.all([this.daemon.text(), this.cluster.text()]) : [];
-    const protection = this.backups.share().isFirst ? await this.protection.text(allowed) : '';
-    return [projectSeries(this.store, allowed), this.backups.text(allowed), protection, await this.services.text(allowed), ...own].join('');
+    const { isFirst } = this.backups.share();
+    const projects = isFirst || !isOnce ? projectSeries(this.store, allowed) : '';
+    const protection = isFirst ? await this.protection.text(allowed) : '';
+    return [projects, this.backups.text(allowed), protection, await this.services.text(allowed), ...own].join('');
   }
 }

@@ -185,3 +185,11 @@ export async function renameInstanceSnapshot(tx: Tx, id: number, name: string): 
 export async function deleteInstanceSnapshot(tx: Tx, id: number): Promise<void> {
   await tx.manager.delete(instancesSnapshots, { id });
 }
+
+/** By the ID of the instance. @param project Undefined: all. */
+export function snapshotCounts(view: View, project: string | undefined): ReadonlyMap<number, number> {
+  const within = 'WHERE instance_id IN (SELECT i.id FROM instances i JOIN projects p ON p.id = i.project_id WHERE p.name = ?)';
+  const sql = `SELECT instance_id AS id, count(*) AS count FROM instances_snapshots ${project === undefined ? '' : within} GROUP BY instance_id`;
+  const rows = view.all<{ id: number; count: number }>(sql, ...(project === undefined ? [] : [project]));
+  return new Map(rows.map(({ id, count }) => [id, count]));
+}
