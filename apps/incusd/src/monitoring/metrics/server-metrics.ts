@@ -21,7 +21,7 @@ export class ServerMetrics {
   ) {}
 
   /** @param allowed The projects of a restricted caller, which gets no series about the daemon, pools or members. */
-  async text(allowed: ReadonlySet<string> | undefined, isOnce: boolean): Promise<string> {
+  async text(allowed: ReadonlySet<string> | undefined, isOnce = false): Promise<string> {
     const own = allowed === undefined ? await Promise.all([this.daemon.text(), this.cluster.text()]) : [];
     const { isFirst } = this.backups.share();
     const projects = isFirst || !isOnce ? projectSeries(this.store, allowed) : '';
