@@ -1,11 +1,13 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { quote } from '@incus/api/values/go-text.js';
 import { listInstanceSnapshotNames } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { replicasOn } from '@incus/db/repositories/replication/replicas.repository.js';
 import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import { listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { VolumeRef } from '@incus/drivers/storage/contract/specs.js';
+import { parseReplicaName } from '@incus/drivers/storage/layout/replica-names.js';
 import { bucketRef } from '../../storage/buckets/core/bucket-names.js';
 import { Journal } from '../../core/changes/journal.js';
 import { within } from '../../core/deadline.js';
@@ -23,6 +25,7 @@ const ANSWER_MS = 60_000;
 
 const MISSING = 'Check that the right disk is mounted. Otherwise restore it from a backup, or delete it';
 const UNKNOWN = 'Import it with "incus admin recover", or remove it from the pool if you do not need it';
+const ORPHANED = 'It may be the last copy of a lost instance. Save the files that you need, then remove it from the pool';
 
 /** A volume as the database has it. */
 interface Stored {
@@ -101,7 +104,20 @@ export class PoolComparison {
           add(volume, `Snapshot ${quote(name)} is in the pool, but not in the database`, 'Remove it from the pool if you do not need it');
       }
     }
-    return differences;
+    return isShared ? differences : [...differences, ...(await this.orphanedReplicas(pool))];
+  }
+
+  /** They stay when a member leaves its cluster, or when the database is restored. Nothing else ever removes them. */
+  private async orphanedReplicas({ driver, spec }: UsablePool): Promise<VolumeDifference[]> {
+    const trees = driver.replicas === undefined ? [] : await answerOf(driver.replicas.list(spec));
+    if (trees.length === 0) return [];
+    const known = new Set(this.store.readNow((view) => replicasOn(view, this.thisMember.id)).map(({ key }) => key));
+    return trees
+      .filter(({ diskName }) => !known.has(parseReplicaName(diskName)?.key ?? ''))
+      .map(({ diskName }) => {
+        const object = `replica ${quote(diskName)} of pool ${quote(spec.name)}`;
+        return [diskName, found({ area: 'pool', object }, 'It is in the pool, but belongs to no instance', ORPHANED)];
+      });
   }
 
   private stored(view: View, pool: string, isShared: boolean, withShared: boolean): Stored[] {

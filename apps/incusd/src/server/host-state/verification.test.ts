@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Verification } from '@incus/api/server/verification.js';
+import { replicaDiskName } from '@incus/drivers/storage/layout/replica-names.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 
@@ -41,6 +42,15 @@ test('pools are compared with the database in both directions, and a repair dele
   ];
   expect(await verify(true)).toEqual(expected);
   expect(await verify(false)).toEqual(expected);
+});
+
+test('a replica that belongs to no instance is reported, and a repair keeps it', async () => {
+  const { driver, spec } = slice.get(PoolMounts).usable('pool');
+  const diskName = replicaDiskName({ key: '0123456789abcdef', volumeId: 7, label: 'a1' });
+  const order = { base: undefined, diskBytes: undefined, signal: new AbortController().signal };
+  await driver.replicas?.create(spec, { type: 'container', diskName, config: {} }, order);
+  for (const repair of [true, false])
+    expect(await verify(repair)).toContain(`found replica "${diskName}" of pool "pool": It is in the pool, but belongs to no instance`);
 });
 
 test('a pool that is unavailable is named instead of passing', async () => {
