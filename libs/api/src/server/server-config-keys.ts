@@ -115,6 +115,7 @@ const KEYS = {
   'apply.exact': global({ type: 'bool', default: 'false' }),
   'apply.plain_names': global({ type: 'bool', default: 'false' }),
 
+  'audit.max_records': global({ type: 'int', default: '1000000', check: optional(inRange(0, 1_000_000_000)) }),
   'audit.retention': global({ default: '90d', check: duration }),
   'audit.webhook.secret': global({ sensitive: true, check: optional(webhookSecret) }),
   'audit.webhook.url': global({ sensitive: true, check: optional(webAddress) }),

@@ -21,6 +21,8 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
     '[`incus apply`](../instances/apply.md) removes what was added by hand, except the keys that protect data. An upgrade straight from 0.2.0 sets it.',
   'apply.plain_names':
     'New [stacks](../instances/compose.md) name their instances as their services, and use the network of the default profile. An upgrade straight from 0.2.0 sets it.',
+  'audit.max_records':
+    'The [audit log](../access/audit.md#limits) removes its oldest records beyond this number, except those of the last 7 days. 0: no limit.',
   'audit.retention': 'How long the [audit log](../access/audit.md) keeps its records, such as `90d` or `1y`.',
 
   'audit.webhook.secret': 'Key that signs what is sent to `audit.webhook.url`: `whsec_` and 24 to 64 random bytes in Base64.',

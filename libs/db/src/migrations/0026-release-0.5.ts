@@ -1,7 +1,7 @@
 import type { Migration } from './migrate.js';
 
 /** An upgraded server behaves as before. */
-const KEEP_DEFAULTS = "INSERT INTO config (key, value) VALUES ('instances.disk.later_mounts', 'true');";
+const KEEP_DEFAULTS = "INSERT INTO config (key, value) VALUES ('instances.disk.later_mounts', 'true'), ('audit.max_records', '0');";
 
 /** Once it is applied, every member runs release 0.5.0. The indexes keep work on one object from reading the rows of all. */
 export const migration: Migration = {

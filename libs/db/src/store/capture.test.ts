@@ -120,9 +120,9 @@ function rollingBack(work: () => void): void {
 }
 
 test.each([
-  [23, ['apply.exact', 'apply.plain_names', 'instances.disk.later_mounts']],
-  [24, ['instances.disk.later_mounts']],
-  [25, ['instances.disk.later_mounts']],
+  [23, ['apply.exact', 'apply.plain_names', 'audit.max_records', 'instances.disk.later_mounts']],
+  [24, ['audit.max_records', 'instances.disk.later_mounts']],
+  [25, ['audit.max_records', 'instances.disk.later_mounts']],
   [26, []],
 ])('an upgrade from schema %d sets the keys %j, and leaves no rows to the next transaction', (from, keys) => {
   for (const version of [from, newest()])

@@ -151,6 +151,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('restricted.backups.repositories'), 21],
   [key('cluster.upgrade_finalize'), 19],
   [key('instances.disk.later_mounts'), 26],
+  [key('audit.max_records'), 26],
   [keysBelow('apply.'), 25],
   [keysBelow('egress.'), 25],
   [keysBelow('ingress.'), 25],

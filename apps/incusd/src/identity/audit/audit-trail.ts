@@ -3,7 +3,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { AuditEntry } from '@incus/api/access/audit.js';
 import { expiryAfter } from '@incus/api/values/expiry.js';
-import { appendAudit, type AuditRetention, pruneAudit } from '@incus/db/repositories/access/audit.repository.js';
+import { appendAudit, type AuditRetention, countAudit, pruneAudit } from '@incus/db/repositories/access/audit.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../core/access/caller.js';
@@ -28,6 +28,9 @@ const ENTRIES_MAX = 500;
 const PRUNED_MS = 3600_000;
 /** Of one transaction. As many follow as it takes. */
 const PRUNED_MAX = 1000;
+/** `audit.max_records` removes no younger record, so that nobody can hide a request behind a flood of others. */
+const SAFE_MS = 7 * 24 * 3600_000;
+const MAX_RECORDS_SCHEMA = 26;
 
 interface Pending {
   readonly entry: AuditEntry;
@@ -173,25 +176,34 @@ export class AuditTrail implements Auditor {
     }
   }
 
-  /** Removes what is older than `audit.retention`, and records that. */
+  /** Removes what is older than `audit.retention` or beyond `audit.max_records`, and records that. */
   private async prune(): Promise<void> {
-    const { trustedClock } = this.options;
-    const now = trustedClock.confirmedMs();
-    const retention = globalConfigNow(this.options.store).text('audit.retention');
-    const keptMs = (expiryAfter(new Date(now), retention)?.getTime() ?? Number.POSITIVE_INFINITY) - now;
-    if (keptMs > now || Math.abs(now - this.prunedAtMs) < Math.min(PRUNED_MS, keptMs)) return;
-    this.prunedAtMs = now;
-    const kept = { nowMs: now, keptMs, latestMs: trustedClock.latestMs() };
-    while ((await this.pruneSome(kept)) && !this.storing.isStopped) await turn();
+    const { trustedClock, store } = this.options;
+    const [nowMs, latestMs] = [trustedClock.confirmedMs(), trustedClock.latestMs()];
+    const config = globalConfigNow(store);
+    const keptMs = (expiryAfter(new Date(nowMs), config.text('audit.retention'))?.getTime() ?? Number.POSITIVE_INFINITY) - nowMs;
+    if (Math.abs(nowMs - this.prunedAtMs) < Math.min(PRUNED_MS, keptMs)) return;
+    this.prunedAtMs = nowMs;
+    if (keptMs <= nowMs) await this.pruneAll({ nowMs, keptMs, latestMs }, 0);
+    // An upgrade that is not finalized has not stored the former default yet.
+    const maxRecords = store.schemaVersion < MAX_RECORDS_SCHEMA ? 0 : config.int('audit.max_records');
+    if (maxRecords > 0 && store.readNow(countAudit) > maxRecords) await this.pruneAll({ nowMs, keptMs: SAFE_MS, latestMs }, maxRecords);
+  }
+
+  /** @param leftCount So many records stay, however old they are. */
+  private async pruneAll(kept: AuditRetention, leftCount: number): Promise<void> {
+    while ((await this.pruneSome(kept, leftCount)) && !this.storing.isStopped) await turn();
   }
 
   /** @returns Whether it removed any record. */
-  private pruneSome(kept: AuditRetention): Promise<boolean> {
+  private pruneSome(kept: AuditRetention, leftCount: number): Promise<boolean> {
     const { store, memberName } = this.options;
     const by = { at: clock.timestamp(), member: memberName(), user: '', protocol: 'cluster', address: '' };
     const key = this.nextKey();
     return store.transaction(async (tx) => {
-      const last = pruneAudit(tx, kept, PRUNED_MAX);
+      const excess = countAudit(tx) - leftCount;
+      // One more makes room for the record of this removal.
+      const last = excess > 0 ? pruneAudit(tx, kept, Math.min(PRUNED_MAX, excess + 1)) : undefined;
       if (last === undefined) return false;
       const what = { method: 'PRUNE', path: '/1.0/x-audit', project: '', status: 200, objects: [`${last.id}:${last.hash}`], operation: '' };
       appendAudit(tx, new Map([[key, { ...by, ...what, revision: tx.revision }]]));

@@ -41,6 +41,10 @@ export function appendAudit(tx: Tx, entries: ReadonlyMap<string, AuditEntry>): v
   }
 }
 
+/** The numbers have no gaps, so this reads two rows. */
+export const countAudit = (view: View): number =>
+  view.get<{ count: number | null }>('SELECT (SELECT max(id) FROM audit_log) - (SELECT min(id) FROM audit_log) + 1 AS count')?.count ?? 0;
+
 export interface AuditRetention {
   readonly nowMs: ConfirmedMs;
   readonly keptMs: number;

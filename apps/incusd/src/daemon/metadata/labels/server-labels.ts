@@ -14,6 +14,7 @@ export const SERVER_LABELS: Labels = {
   'acme.provider.resolvers': 'Resolvers of the DNS challenge',
   'apply.exact': 'Apply removes what was added by hand',
   'apply.plain_names': 'Name instances as their services',
+  'audit.max_records': 'Most records in the audit log',
   'audit.retention': 'Keep the audit log for',
   'audit.webhook.secret': 'Secret of the audit webhook',
   'audit.webhook.url': 'Audit webhook',
