@@ -5,6 +5,9 @@ import type { Store, View } from '@incus/db/store/store.js';
 /** Planning so many instances takes a few milliseconds. */
 export const SLICE = 25;
 
+/** For work that only reads or converts the records. */
+export const LIGHT_SLICE = 100;
+
 let lastTurn: Promise<unknown> = Promise.resolve();
 
 /** Passes that run side by side take turns, so that their slices do not add up to one long block. */

@@ -4,6 +4,7 @@ import { type BackupRepositoryRecord, listBackupRepositories } from '@incus/db/r
 import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../../core/clock.js';
 import { within } from '../../core/deadline.js';
+import { SlicedRead } from '../../core/sliced-read.js';
 import { StoreOf } from '../../core/store.port.js';
 import { knownContents } from './core/repository-contents.js';
 import { ResticRunner } from './core/restic-runner.js';
@@ -34,7 +35,7 @@ export class RestoreOutlook {
       first.map(async (one) => (isOld && one.contents ? this.list(one.repository, signal, deadlineMs) : one)),
     );
     signal.throwIfAborted();
-    const outlook = this.store.readNow((view) => outlookOf(view, listings, clock.nowMs()));
+    const outlook = await outlookOf(new SlicedRead(this.store), listings, clock.nowMs());
     return { ...outlook, instances: await this.checked(outlook.instances, listings, signal) };
   }
 

@@ -9,10 +9,8 @@ import { customVolumes } from '../backups/server/lost-content.js';
 import { type FailoverGap, noFailover } from '../healing/failover-plans.js';
 import { rootPool } from '../../instances/core/device-selectors.js';
 import type { Outlooks } from './failover-outlook.js';
-import type { SlicedRead } from '../../core/sliced-read.js';
+import { LIGHT_SLICE, type SlicedRead } from '../../core/sliced-read.js';
 
-/** A row needs no planning. */
-const ROWS_AT_ONCE = 100;
 const ALONE = noFailover('none', 'not-clustered', 'The server is not in a cluster');
 /** The reason itself may name an instance of a different project. */
 const OF_USER = 'It goes with the instance that uses it';
@@ -58,7 +56,7 @@ export async function protectionRows(
       restores: restoresOf(backups?.instances.get(instance.id)),
     };
   };
-  const instances = await read.collect(read.now(idsByName), (view, slice) => listInstancesByIds(view, slice).map(rowOf), ROWS_AT_ONCE);
+  const instances = await read.collect(read.now(idsByName), (view, slice) => listInstancesByIds(view, slice).map(rowOf), LIGHT_SLICE);
   const volumes = await read.map(
     read.now(customVolumes),
     (view, volume): Protection => ({

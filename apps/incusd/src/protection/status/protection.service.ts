@@ -21,13 +21,12 @@ import { StoreOf } from '../../core/store.port.js';
 import { FailoverOutlook } from './failover-outlook.js';
 import { protectionRows } from './protection-rows.js';
 import { withRemedies } from './gap-remedies.js';
-import { SlicedRead } from '../../core/sliced-read.js';
+import { LIGHT_SLICE, SlicedRead } from '../../core/sliced-read.js';
 
 /** For health and metrics, a repository is listed again after so long: each listing costs requests, which may cost money. */
 const KEPT_MS = { fine: 900_000, troubled: 60_000 };
 /** They do not wait longer for a listing. The next look has its result. */
 const WAIT_MS = 2_000;
-const SHOWN_AT_ONCE = 200;
 const FEATURES = { volume: 'storage.volumes', bucket: 'storage.buckets' } as const;
 
 /** What health and metrics judge. */
@@ -92,7 +91,7 @@ export class ProtectionService {
     const rows = await protectionRows(read, this.thisMember.isClustered, failovers, outlook);
     const silent = outlook.repositories.flatMap(({ name, problem }) => (problem === '' ? [] : name));
     const isShown = read.now((view) => filterFor(caller, view));
-    return read.collect(rows, (_view, slice) => slice.filter(isShown).map((row) => withRemedies(row, silent)), SHOWN_AT_ONCE);
+    return read.collect(rows, (_view, slice) => slice.filter(isShown).map((row) => withRemedies(row, silent)), LIGHT_SLICE);
   }
 
   /** Needs no quorum. Without healing and repositories it does next to nothing. @param seesHosts See {@link FailoverOutlook.all}. */

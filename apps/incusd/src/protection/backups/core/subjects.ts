@@ -1,7 +1,7 @@
 import type { BackupSubjectType } from '@incus/api/storage/backup-repository.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { backedUpIds } from '@incus/db/repositories/backups/backup-jobs.repository.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstanceById, type InstanceRecord, listInstancesByIds } from '@incus/db/repositories/instances/instances.repository.js';
 import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { View } from '@incus/db/store/store.js';
@@ -12,6 +12,7 @@ import { dependentsOf, ownerOfDependent } from '@incus/db/repositories/storage/d
 import { type BucketRecord, listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { BUCKET_CREATED_AT } from '@incus/db/repositories/backups/backup-series.repository.js';
 import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
+import { LIGHT_SLICE, type SlicedRead } from '../../../core/sliced-read.js';
 
 /** How a backup names what it holds. */
 export interface SubjectName {
@@ -81,6 +82,19 @@ export function findSubject(view: View, { kind, id }: Pick<Subject, 'kind' | 'id
 
 /** All that have a job, or may have keys for backups. */
 export const listSubjects = (view: View): AnySubject[] => subjectsOf(view, backedUpIds(view));
+
+/** The same in slices, and in no particular order. */
+export async function readSubjects(read: SlicedRead): Promise<AnySubject[]> {
+  const { instances, volumes, buckets } = read.now(backedUpIds);
+  const records = await read.collect(instances, listInstancesByIds, LIGHT_SLICE);
+  const dependents = await read.collect(records, (view, slice) => slice.flatMap((one) => dependentsOf(view, one)), LIGHT_SLICE);
+  const volumeIds = new Set([...volumes, ...dependents.map(({ volume }) => volume.id)]);
+  return [
+    ...(await read.map(records, (_view, instance) => instanceSubject(instance), LIGHT_SLICE)),
+    ...(await read.collect([...volumeIds], (view, slice) => subjectsOf(view, { volumes: slice }))),
+    ...(await read.collect(buckets, (view, slice) => subjectsOf(view, { buckets: slice }))),
+  ];
+}
 
 /** These objects, and the dependent volumes of the instances. */
 export function subjectsOf(view: View, ids: Partial<Record<'instances' | 'volumes' | 'buckets', readonly number[]>>): AnySubject[] {

@@ -15,10 +15,11 @@ import type { View } from '@incus/db/store/store.js';
 import { pastMs } from '@incus/base/clock.js';
 import { isTimed, lastScheduledMs, nextScheduledMs } from '../../../storage/snapshots/snapshot-schedule.js';
 import { isGiven } from '../core/backup-rights.js';
-import { listSubjects, shownName, type AnySubject } from '../core/subjects.js';
+import { listSubjects, readSubjects, shownName, type AnySubject } from '../core/subjects.js';
 import { ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
 import { hasStackBackups, holdsStack } from '../core/set-members.js';
 import { stackSetOf } from '../../../projects/sets/stack-services.js';
+import { LIGHT_SLICE, type SlicedRead } from '../../../core/sliced-read.js';
 
 const HOUR_MS = 3600_000;
 export const RETRY_MS = 600_000;
@@ -72,6 +73,14 @@ export function listJobPlans(view: View): JobPlan[] {
   return [...plansOfSubjects(view, listSubjects(view), stateOf), ...plansOfRepositories(view, stateOf)];
 }
 
+/** The plans of {@link listJobPlans} that have a subject, in slices. */
+export async function readSubjectPlans(read: SlicedRead): Promise<JobPlan[]> {
+  const subjects = await readSubjects(read);
+  const states = new Map(read.now(listBackupJobs).map((job) => [textOf(job), job]));
+  const leaders = read.now((view) => stackLeaders(view, subjects));
+  return read.collect(subjects, (view, slice) => plansOfSubjects(view, slice, (key) => states.get(textOf(key)), leaders), LIGHT_SLICE);
+}
+
 const storedIn =
   (view: View): StateOf =>
   (key) =>
@@ -92,7 +101,12 @@ export function plansOfRepositories(view: View, stateOf = storedIn(view)): JobPl
 }
 
 /** @param subjects With a service, also the other services of its stack on its member. */
-export function plansOfSubjects(view: View, subjects: readonly AnySubject[], stateOf = storedIn(view)): JobPlan[] {
+export function plansOfSubjects(
+  view: View,
+  subjects: readonly AnySubject[],
+  stateOf = storedIn(view),
+  leaders = stackLeaders(view, subjects),
+): JobPlan[] {
   const repositories = listBackupRepositories(view);
   const ofKind = (subject: AnySubject, kind: BackupJobKind, key: string): JobPlan[] => {
     const [wanted, schedule] = [subject.config['backups.repository'] ?? '', timed(subject.config[key])];
@@ -103,7 +117,6 @@ export function plansOfSubjects(view: View, subjects: readonly AnySubject[], sta
       ...runnable.flatMap((repository) => planOf({ kind, subject, repository }, repository.name === wanted ? schedule : '', stateOf)),
     ];
   };
-  const leaders = stackLeaders(view, subjects);
   const following = (plan: JobPlan, followsId: number | undefined): JobPlan => {
     if (followsId === undefined) return plan;
     const { state, repository } = plan;

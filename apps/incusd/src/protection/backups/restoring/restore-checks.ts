@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
 import { Store } from '@incus/db/store/store.js';
@@ -23,6 +24,7 @@ import { withRoutes } from '@incus/api/ingress/route-config.js';
 
 /** Each description takes a run of restic. What does not fit into this time is read at the next look. */
 const READING_MS = 5_000;
+const CHECKS_AT_ONCE = 10;
 
 /** Runs the admission of a restore, and the checks of a start, on the configuration in backups. */
 @Injectable()
@@ -45,7 +47,9 @@ export class RestoreChecks {
     const late = AbortSignal.timeout(READING_MS);
     const inTime = AbortSignal.any([signal, late]);
     const problems = new Map<string, string>();
-    for (const { id, repository, backup } of wanted) {
+    for (const [at, { id, repository, backup }] of wanted.entries()) {
+      // A known description needs no I/O, so nothing else would let other requests in.
+      if (at % CHECKS_AT_ONCE === 0) await nextTurn();
       try {
         if (!this.descriptions.has(backup.id) && !late.aborted)
           this.descriptions.set(backup.id, await describedInstance({ restic: await this.restics.of(repository), backup }, inTime));

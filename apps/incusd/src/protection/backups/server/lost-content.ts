@@ -6,13 +6,14 @@ import { quote } from '@incus/api/values/go-text.js';
 import { type GroupRole, listAuthGroups } from '@incus/db/repositories/access/auth-groups.repository.js';
 import { type LostMember, type LostObject, ownersOfSnapshots } from '@incus/db/repositories/backups/backup-recovery.repository.js';
 import { listImages } from '@incus/db/repositories/images/images.repository.js';
-import { listInstances } from '@incus/db/repositories/instances/instances.repository.js';
+import { type InstanceRecord, listInstances } from '@incus/db/repositories/instances/instances.repository.js';
 import { listNetworks } from '@incus/db/repositories/networks/networks.repository.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
+import { type BucketRecord, listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import { listStoragePools, memberPoolKeys, storagePoolNames } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { listStorageVolumes, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
+import { sharedFact } from '@incus/db/store/shared-facts.js';
 import type { View } from '@incus/db/store/store.js';
 import { readObjects } from '@incus/db/transfer/stored-objects.js';
 import { DEFAULT_PROJECT } from '../../../core/access/caller.js';
@@ -47,18 +48,33 @@ export function lostContent(view: View, nodes: readonly NodeRecord[], manifest: 
       volumes: own.map((one) => ({ pool: one.pool, name: one.name, config: withoutVolatile(one.config) })),
     };
   });
-  const objects = lostObjects(view, [...volumes], nameOf).filter((object) => !isScratch(object));
+  const objects = lostObjects(
+    view,
+    { volumes: [...volumes], buckets: listBuckets(view, {}), instances: listInstances(view, undefined) },
+    nameOf,
+  ).filter((object) => !isScratch(object));
   return [...members, ...objects.map(({ rowId: _rowId, ...object }) => object)];
 }
 
-/** All instances and buckets and these volumes, as a recovery knows them. @param nameOf Gives the `member` for a location. */
+interface Records {
+  readonly volumes?: readonly StorageVolumeRecord[];
+  readonly buckets?: readonly BucketRecord[];
+  readonly instances?: readonly InstanceRecord[];
+}
+
+const allGrants = sharedFact(grantsByObject);
+const seriesByObject = sharedFact(
+  (view: View) => new Map(listSeriesHolders(view).map(({ kind, id, series, lastBackups }) => [`${kind}/${id}`, { series, lastBackups }])),
+);
+
+/** These objects, as a recovery knows them. @param nameOf Gives the `member` for a location. */
 export function lostObjects(
   view: View,
-  volumes: readonly StorageVolumeRecord[],
+  { volumes = [], buckets = [], instances = [] }: Records,
   nameOf: (location: string) => string,
 ): (LostObject & { readonly rowId: number })[] {
-  const grants = grantsByObject(view);
-  const holders = new Map(listSeriesHolders(view).map(({ kind, id, series, lastBackups }) => [`${kind}/${id}`, { series, lastBackups }]));
+  const grants = allGrants(view);
+  const holders = seriesByObject(view);
   const lostVolumes = volumes.map(
     ({ id, project, pool, name, location, createdAt, description, config }): LostObject & { rowId: number } => ({
       ...{ kind: 'custom', rowId: id, project, pool, name, member: nameOf(location), createdAt, ...holders.get(`volume/${id}`) },
@@ -66,7 +82,7 @@ export function lostObjects(
       grants: grants.get(`storage_volume/${project}/${pool}/${name}`) ?? [],
     }),
   );
-  const instances = listInstances(view, undefined).map((instance): LostObject & { rowId: number } => {
+  const lostInstances = instances.map((instance): LostObject & { rowId: number } => {
     const { project, name, location, createdAt, description, config, devices, profiles, expandedConfig } = instance;
     const [priority = 0, delaySeconds = 0] = ['priority', 'delay'].map((key) => Number(expandedConfig[`boot.autostart.${key}`] ?? '0'));
     return {
@@ -85,23 +101,21 @@ export function lostObjects(
       ...(config['volatile.last_state.power'] === 'RUNNING' ? { start: { priority, delaySeconds } } : {}),
     };
   });
-  const buckets = listBuckets(view, {}).map(
-    ({ id, project, pool, name, location, description, config }): LostObject & { rowId: number } => ({
-      ...{
-        kind: 'bucket',
-        rowId: id,
-        project,
-        pool,
-        name,
-        member: nameOf(location),
-        createdAt: BUCKET_CREATED_AT,
-        ...holders.get(`bucket/${id}`),
-      },
-      settings: { description, config },
-      grants: grants.get(`storage_bucket/${project}/${pool}/${name}`) ?? [],
-    }),
-  );
-  return [...lostVolumes, ...buckets, ...instances];
+  const lostBuckets = buckets.map(({ id, project, pool, name, location, description, config }): LostObject & { rowId: number } => ({
+    ...{
+      kind: 'bucket',
+      rowId: id,
+      project,
+      pool,
+      name,
+      member: nameOf(location),
+      createdAt: BUCKET_CREATED_AT,
+      ...holders.get(`bucket/${id}`),
+    },
+    settings: { description, config },
+    grants: grants.get(`storage_bucket/${project}/${pool}/${name}`) ?? [],
+  }));
+  return [...lostVolumes, ...lostBuckets, ...lostInstances];
 }
 
 function grantsByObject(view: View): ReadonlyMap<string, readonly GroupRole[]> {

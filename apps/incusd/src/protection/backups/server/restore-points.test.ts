@@ -4,6 +4,7 @@ import { getBackupRepository, insertBackupRepository } from '@incus/db/repositor
 import { listSeriesHolders, takeSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
 import type { ResticSnapshot } from '@incus/drivers/restic/restic-snapshots.js';
 import { DaemonSlice } from '../../../../../../test/fixtures/daemon-slice.js';
+import { SlicedRead } from '../../../core/sliced-read.js';
 import { BackupScheduler } from '../backup-scheduler.js';
 import { labelsOf, setTags, volumeTags } from '../core/backup-labels.js';
 import { contentsOf } from '../core/repository-contents.js';
@@ -29,16 +30,12 @@ const set = (on: number): ResticSnapshot[] => [
   snapshot('S', on, [...setTags(`set${on}`, day(on)), ...volumeTags([PART], [])]),
 ];
 
-const points = (snapshots: ResticSnapshot[]): (RestorePoint | undefined)[] =>
-  slice.store.readNow((view) => {
-    const repository = getBackupRepository(view, 'r');
-    const { instances, volumes } = outlookOf(
-      view,
-      [{ repository, contents: contentsOf(snapshots, repository, [OWN]), problem: '' }],
-      Date.now(),
-    );
-    return [instances.get(holder('web').id)?.points[0], volumes.get(holder('data').id)?.points[0]];
-  });
+async function points(snapshots: ResticSnapshot[]): Promise<(RestorePoint | undefined)[]> {
+  const repository = slice.store.readNow((view) => getBackupRepository(view, 'r'));
+  const listing = { repository, contents: contentsOf(snapshots, repository, [OWN]), problem: '' };
+  const { instances, volumes } = await outlookOf(new SlicedRead(slice.store), [listing], Date.now());
+  return [instances.get(holder('web').id)?.points[0], volumes.get(holder('data').id)?.points[0]];
+}
 
 beforeAll(async () => {
   slice = await DaemonSlice.start();
@@ -64,8 +61,8 @@ beforeAll(async () => {
 });
 afterAll(() => slice.dispose());
 
-test('renamed objects are restorable to the instant of their set, whatever is newer or of a different server', () => {
-  expect(points([...set(1), ...set(2), snapshot('V', 3), snapshot('S', 4, [], 'incus-writer=other')])).toMatchObject([
+test('renamed objects are restorable to the instant of their set, whatever is newer or of a different server', async () => {
+  expect(await points([...set(1), ...set(2), snapshot('V', 3), snapshot('S', 4, [], 'incus-writer=other')])).toMatchObject([
     {
       restorableTo: day(2),
       problem: '',
@@ -76,10 +73,13 @@ test('renamed objects are restorable to the instant of their set, whatever is ne
   ]);
 });
 
-test('an incomplete set gives way to an earlier one, and is the reason if there is none', () => {
-  expect(points([...set(1), ...set(2).slice(1)])[0]?.restorableTo).toBe(day(1));
-  expect(points(set(2).slice(1))[0]).toMatchObject({ restorableTo: undefined, problem: expect.stringContaining('pool/former is gone') });
-  expect(points([])[0]).toMatchObject({ restorableTo: undefined, problem: expect.stringContaining('Its backups are gone') });
+test('an incomplete set gives way to an earlier one, and is the reason if there is none', async () => {
+  expect((await points([...set(1), ...set(2).slice(1)]))[0]?.restorableTo).toBe(day(1));
+  expect((await points(set(2).slice(1)))[0]).toMatchObject({
+    restorableTo: undefined,
+    problem: expect.stringContaining('pool/former is gone'),
+  });
+  expect((await points([]))[0]).toMatchObject({ restorableTo: undefined, problem: expect.stringContaining('Its backups are gone') });
 });
 
 test('a repository that cannot be listed is the reason, and fails nothing', async () => {

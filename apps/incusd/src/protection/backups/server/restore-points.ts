@@ -1,18 +1,21 @@
 /** Runs the planner of the recovery on the present database. It only reads. */
 import type { BackupRepositoryRecord } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import { findSeries, listSeriesHolders } from '@incus/db/repositories/backups/backup-series.repository.js';
-import { listInstances } from '@incus/db/repositories/instances/instances.repository.js';
+import { idsByName } from '@incus/db/repositories/instances/instance-ids.js';
+import { listInstancesByIds } from '@incus/db/repositories/instances/instances.repository.js';
+import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { missingVolumes, type RepositoryContents } from '../core/repository-contents.js';
 import { holdersOf } from '../core/series.js';
 import { isScratch } from '../core/subjects.js';
-import { type JobPlan, listJobPlans, statusOf } from '../jobs/job-plans.js';
-import { mountsOf } from '../../../projects/sets/workloads.js';
+import { type JobPlan, plansOfRepositories, readSubjectPlans, statusOf } from '../jobs/job-plans.js';
+import { type Mount, mountsOf } from '../../../projects/sets/workloads.js';
 import { uncoveredPaths } from '../core/host-data.js';
 import { volumesIn } from '../core/set-members.js';
 import { isWithin } from '../../../projects/sets/host-mounts.js';
 import { customVolumes, lostObjects } from './lost-content.js';
 import { type FoundBackup, recoverySteps } from './recovery-steps.js';
+import { LIGHT_SLICE, type SlicedRead } from '../../../core/sliced-read.js';
 
 export interface RestorePoint {
   readonly repository: string;
@@ -59,20 +62,33 @@ export interface Listing {
 
 type Known = ReturnType<typeof lostObjects>[number];
 
-export function outlookOf(view: View, listings: readonly Listing[], nowMs: number): Outlook {
-  const objects = lostObjects(view, customVolumes(view), (location) => location).filter((object) => !isScratch(object));
+/** @returns Also the mounts of the instances, by ID. */
+async function readObjects(read: SlicedRead): Promise<{ readonly objects: Known[]; readonly attached: ReadonlyMap<number, Mount[]> }> {
+  const known = (view: View, records: Parameters<typeof lostObjects>[1]): Known[] =>
+    lostObjects(view, records, (location) => location).filter((object) => !isScratch(object));
+  const attached = new Map<number, Mount[]>();
+  const ofInstances = (view: View, ids: readonly number[]): Known[] => {
+    const instances = listInstancesByIds(view, ids);
+    for (const instance of instances) attached.set(instance.id, mountsOf(view, instance));
+    return known(view, { instances });
+  };
+  const others = read.now((view) => known(view, { volumes: customVolumes(view), buckets: listBuckets(view, {}) }));
+  return { objects: [...others, ...(await read.collect(read.now(idsByName), ofInstances, LIGHT_SLICE))], attached };
+}
+
+export async function outlookOf(read: SlicedRead, listings: readonly Listing[], nowMs: number): Promise<Outlook> {
+  const { objects, attached } = await readObjects(read);
   const plans = new Map<string, JobPlan[]>();
-  for (const plan of listJobPlans(view))
+  for (const plan of [...(await readSubjectPlans(read)), ...read.now(plansOfRepositories)])
     plans.set(`${plan.kind}/${plan.subject?.id}`, [...(plans.get(`${plan.kind}/${plan.subject?.id}`) ?? []), plan]);
-  const attached = new Map(listInstances(view, undefined).map((instance) => [instance.id, mountsOf(view, instance)]));
-  const holders = listSeriesHolders(view);
+  const holders = read.now(listSeriesHolders);
   const planned = new Map(
     listings.map((listing) => [
       listing.repository.name,
       { ...listing, chosen: chosenBackups(objects, listing, nowMs), holders: holdersOf(holders, listing.contents?.backups ?? []) },
     ]),
   );
-  const outlookFor = (object: Known): ObjectOutlook => {
+  const outlookFor = (view: View, object: Known): ObjectOutlook => {
     const key = { kind: object.kind === 'custom' ? 'volume' : object.kind, id: object.rowId } as const;
     const own = plans.get(`${key.kind}/${key.id}`) ?? [];
     const drills = key.kind === 'instance' ? (plans.get(`drill/${key.id}`) ?? []) : [];
@@ -102,11 +118,14 @@ export function outlookOf(view: View, listings: readonly Listing[], nowMs: numbe
     );
     return { points, omission: points.length === 0 ? '' : (findSeries(view, key)?.omission ?? '') };
   };
-  const ofKind = (kind: Known['kind']) => new Map(objects.filter((one) => one.kind === kind).map((one) => [one.rowId, outlookFor(one)]));
+  const ofKind = async (kind: Known['kind']): Promise<Map<number, ObjectOutlook>> => {
+    const own = objects.filter((one) => one.kind === kind);
+    return new Map(await read.map(own, (view, one) => [one.rowId, outlookFor(view, one)] as const, LIGHT_SLICE));
+  };
   return {
-    instances: ofKind('instance'),
-    volumes: ofKind('custom'),
-    buckets: ofKind('bucket'),
+    instances: await ofKind('instance'),
+    volumes: await ofKind('custom'),
+    buckets: await ofKind('bucket'),
     lacksServerBackup:
       listings.every(({ contents }) => contents?.usable.every(({ type }) => type !== 'server')) &&
       [...plans.values()]
@@ -129,6 +148,7 @@ function chosenBackups(
   nowMs: number,
 ): Map<Known | undefined, FoundBackup | undefined> {
   const backups = (contents?.usable ?? []).filter(({ type }) => type !== 'server').map((one) => ({ ...one, repository: repository.name }));
+  if (backups.length === 0) return new Map();
   const byId = new Map(backups.map((backup) => [backup.id, backup]));
   const { steps } = recoverySteps({
     recovery: { kind: 'recovery', backedUpAt: END_OF_TIME, beganAt: new Date(nowMs).toISOString(), notices: [] },
