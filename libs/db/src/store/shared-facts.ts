@@ -23,6 +23,9 @@ export class SharedFacts {
   }
 }
 
+/** Whether one read for all instances is cheaper than a narrow read for each. */
+export const sharesFacts = (view: View): boolean => resultsOfViews.has(view);
+
 /** Runs once for a view of {@link SharedFacts}, and each time for any other view or transaction. Callers must not change the result. */
 export function sharedFact<Source extends object, Key extends readonly (string | number)[], T>(
   read: (view: Source, ...key: Key) => T,

@@ -38,7 +38,7 @@ import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js
 import { DiskVolumes, volumeDisks, volumeNameOf } from '@incus/db/repositories/admission/disk-volumes.js';
 import { portObstacles } from '../../instances/placement/taken-ports.js';
 import { idsOf, moveGroupOf } from '../../projects/sets/workload-groups.js';
-import type { SlicedRead } from '../../core/sliced-read.js';
+import { SlicedRead } from '../../core/sliced-read.js';
 
 /** Instances as the planners of evacuation, restore and healing look at them. */
 @Injectable()
@@ -89,9 +89,9 @@ export class MovableInstances {
   }
 
   /** @param isLost The member is fenced: what stays on it keeps no other instance there. @throws Fault */
-  async plan(given: EvacuationInput, isLost = false): Promise<Evacuation> {
+  async plan(given: EvacuationInput, isLost = false, read = new SlicedRead(this.store)): Promise<Evacuation> {
     const instances = await this.withCpuRefusals(given.instances);
-    const layout = this.store.readNow((view) => layoutOf(view));
+    const layout = read.now((view) => layoutOf(view));
     if (isLost) layout.markLeaving(given.member);
     const input = { ...given, instances, layout };
     return this.scriptlet.isSet ? this.decide('evacuation', evacuationPlanning(input)) : planEvacuation(input);

@@ -5,10 +5,11 @@
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { isRecovering } from '@incus/db/repositories/backups/backup-recovery.repository.js';
-import { instancesWithKey } from '@incus/db/repositories/instances/instances-by-key.js';
+import { instancesWithKey, type InstanceWithKeys } from '@incus/db/repositories/instances/instances-by-key.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
+import { sharedFact, sharesFacts } from '@incus/db/store/shared-facts.js';
 import type { View } from '@incus/db/store/store.js';
 import { type Labelled, labelledOf, Layout } from '@incus/scheduler/layout.js';
 
@@ -16,11 +17,31 @@ export const PLACEMENT_KEYS = ['placement.label', 'placement.policy', 'placement
 
 type Configured = Pick<InstanceRecord, 'project' | 'name' | 'expandedConfig'>;
 
+const allNodes = sharedFact(listNodes);
+const allLabelled = sharedFact((view: View) => instancesWithKey(view, PLACEMENT_KEYS));
+
+/** By project and label. */
+const byLabel = sharedFact((view: View): ReadonlyMap<string, readonly InstanceWithKeys[]> => {
+  const found = new Map<string, InstanceWithKeys[]>();
+  for (const instance of allLabelled(view)) {
+    const key = `${instance.project}/${instance.config['placement.label']}`;
+    const others = found.get(key) ?? [];
+    others.push(instance);
+    found.set(key, others);
+  }
+  return found;
+});
+
+function withLabel(view: View, { project, rule }: Labelled): readonly InstanceWithKeys[] {
+  if (sharesFacts(view)) return byLabel(view).get(`${project}/${rule.label}`) ?? [];
+  return instancesWithKey(view, PLACEMENT_KEYS, { project, value: rule.label });
+}
+
 /** Empty on a server that is not clustered: rules have no effect there. @param only Limits it to the label of this instance. */
 export function layoutOf(view: View, only?: Labelled): Layout {
-  const nodes = listNodes(view);
+  const nodes = allNodes(view);
   if (nodes.every(({ identity }) => identity === undefined)) return new Layout();
-  const found = instancesWithKey(view, PLACEMENT_KEYS, only && { project: only.project, value: only.rule.label });
+  const found = only === undefined ? allLabelled(view) : withLabel(view, only);
   return new Layout(
     new Map(nodes.map(({ name, failureDomain }) => [name, failureDomain])),
     found.flatMap(({ project, name, location, config }) => {

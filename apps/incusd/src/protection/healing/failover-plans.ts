@@ -120,7 +120,7 @@ export class FailoverPlans {
     replicated: ReadonlyMap<number, PlannedFailover>,
   ): Promise<Omit<PlannedFailover, 'volumeIds'>[]> {
     const shared = await readSharedInstances(read, node.id);
-    const planned = common === undefined && shared.length > 0 ? await this.shared.plan(node, asker).catch(publicMessageOf) : [];
+    const planned = common === undefined && shared.length > 0 ? await this.shared.plan(node, asker, read).catch(publicMessageOf) : [];
     const byId = new Map(typeof planned === 'string' ? [] : planned.flat().map((plan) => [plan.instance.id, plan]));
     return read.map(shared, (view, instance) => {
       const plan = byId.get(instance.id);

@@ -7,6 +7,7 @@ import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { idsOfMember } from '@incus/db/repositories/instances/instance-changes.js';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { type Labelled, labelledOf } from '@incus/scheduler/layout.js';
 import { makeMemoryFolder } from '../../../../../test/fixtures/memory-folder.js';
 import { insertMembers, insertProtected, type Members } from '../../../../../test/fixtures/replicated-fleet.js';
 import { openStore } from '../../../../../test/fixtures/store.js';
@@ -15,6 +16,7 @@ import { removeInstances } from '../../cluster/members/removed-instances.js';
 import { clock } from '../../core/clock.js';
 import { SLICE, SlicedRead } from '../../core/sliced-read.js';
 import { PlacementFacts } from '../../instances/core/placement-facts.js';
+import { layoutFor } from '../../instances/core/placement-rules.js';
 import { FailoverOutlook } from '../status/failover-outlook.js';
 import { FailoverPlans } from './failover-plans.js';
 import { Failovers } from './failovers.js';
@@ -62,7 +64,7 @@ beforeEach(async () => {
   members = await store.transaction(insertMembers);
   await store.transaction(async (tx) => {
     for (let at = 0; at < COUNT; at++) {
-      const config = { 'boot.autostart.priority': at === COUNT - 1 ? '5' : '0' };
+      const config = { 'boot.autostart.priority': at === COUNT - 1 ? '5' : '0', 'placement.label': `label${at}` };
       const devices = { web: { type: 'proxy', listen: `tcp:0.0.0.0:${8000 + at}`, connect: 'tcp:127.0.0.1:80' } };
       await insertProtected(tx, { name: `a${at}`, from: members.a, to: members.b, config, devices });
     }
@@ -203,6 +205,7 @@ test('callers share one outlook, which reads common facts once and instances in 
   });
   expect(countOf(reads.flat(), 'WITH proxies')).toBe(1);
   expect(countOf(reads.flat(), 'FROM networks')).toBe(1);
+  expect(countOf(reads.flat(), 'AS location, json_object')).toBe(1);
   expect(Math.max(...reads.map((own) => countOf(own, 'FROM replicas WHERE instance_id = ?')))).toBe(SLICE);
 });
 
@@ -219,4 +222,16 @@ test('an instance stays if the member of its replica publishes its port, alone o
   expect(await newLeader().heal(nodeOf('a'), await fence('a'), () => undefined)).toBe(false);
   const left = store.readNow((view) => idsOfMember(view, members.a).map((id) => findInstanceById(view, id)?.name));
   expect(new Set(left)).toEqual(new Set(['a1', 'a3', 'a4', 'ranged']));
+});
+
+test('a pass that shares facts has the same layout for each label as a transaction', async () => {
+  const config = { 'placement.label': 'label1', 'placement.policy': 'spread', 'placement.enforcement': 'required' };
+  await store.transaction((tx) => insertProtected(tx, { name: 'rival', from: members.b, config }));
+  const labelled = labelledOf('default', 'new', config) as Labelled;
+  const namesIn = (view: View): string[] =>
+    layoutFor(view, labelled)
+      .others(labelled)
+      .map(({ name }) => name);
+  expect(new SlicedRead(store).now(namesIn)).toEqual(['a1', 'rival']);
+  expect(await store.transaction(async (tx) => namesIn(tx))).toEqual(['a1', 'rival']);
 });

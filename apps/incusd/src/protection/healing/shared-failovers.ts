@@ -47,8 +47,7 @@ export class SharedFailovers {
   ) {}
 
   /** Where they go if the member is lost now, in groups. */
-  async plan(node: NodeRecord, asker: Asker): Promise<InstancePlan[][]> {
-    const read = new SlicedRead(this.store);
+  async plan(node: NodeRecord, asker: Asker, read = new SlicedRead(this.store)): Promise<InstancePlan[][]> {
     const shared = await readSharedInstances(read, node.id);
     if (shared.length === 0) return [];
     const { instances, candidates } = await this.instances.ofRecords(read, shared);
@@ -57,7 +56,7 @@ export class SharedFailovers {
     const refusals = new TargetRefusals();
     for (;;) {
       const input = { member: node.name, instances: lost.map((one) => refusals.avoiding(one)), candidates };
-      const { plans } = await this.instances.plan({ ...input, mode: 'auto', isResumed: true }, true);
+      const { plans } = await this.instances.plan({ ...input, mode: 'auto', isResumed: true }, true, read);
       const known = refusals.count;
       const groups = await this.confirm(plans, asker, refusals);
       if (refusals.count === known) return groups;
