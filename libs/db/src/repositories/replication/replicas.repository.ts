@@ -99,6 +99,9 @@ function select(view: View, where: string, ...values: (number | string)[]): Repl
 
 export const replicasOf = (view: View, instanceId: number): ReplicaRecord[] => select(view, 'instance_id = ?', instanceId);
 export const replicasOn = (view: View, nodeId: number): ReplicaRecord[] => select(view, 'node_id = ?', nodeId);
+/** The rows of a member that may list a volume: the others lack the digits of its ID. */
+export const replicasThatMayHold = (view: View, nodeId: number, volumeId: number): ReplicaRecord[] =>
+  select(view, 'node_id = ? AND instr(volumes, ?) > 0', nodeId, String(volumeId));
 export const findReplicaById = (view: View, id: number): ReplicaRecord | undefined => select(view, 'id = ?', id)[0];
 export const findReplica = (view: View, instanceId: number, nodeId: number): ReplicaRecord | undefined =>
   select(view, 'instance_id = ? AND node_id = ?', instanceId, nodeId)[0];

@@ -10,6 +10,7 @@ import {
   type ReplicaRecord,
   replicasOf,
   replicasOn,
+  replicasThatMayHold,
   transitionalReplicasOn,
 } from './replicas.repository.js';
 import { findSharedVolume } from './shared-volumes.js';
@@ -45,11 +46,12 @@ export function findStandIns(view: View, replica: ReplicaRecord, volumes: readon
  * may go on to promote those rows.
  */
 export function withdrawOffers(tx: Tx, nodeId: number, promoted: readonly CopiedVolume[]): void {
-  if (!promoted.some(({ type }) => type === 'custom')) return;
-  for (const row of replicasOn(tx, nodeId)) {
-    const gone = passableVolumes(tx, row).filter((volume) => promoted.some((one) => isSame(one, volume)));
-    const rest = row.volumes.filter((volume) => !gone.includes(volume));
-    if (gone.length > 0) tx.run('UPDATE replicas SET volumes = ? WHERE id = ?', JSON.stringify(rest), row.id);
+  for (const volume of promoted.filter(({ type }) => type === 'custom')) {
+    for (const row of replicasThatMayHold(tx, nodeId, volume.id)) {
+      const gone = passableVolumes(tx, row).filter((one) => isSame(one, volume));
+      const rest = row.volumes.filter((one) => !gone.includes(one));
+      if (gone.length > 0) tx.run('UPDATE replicas SET volumes = ? WHERE id = ?', JSON.stringify(rest), row.id);
+    }
   }
 }
 

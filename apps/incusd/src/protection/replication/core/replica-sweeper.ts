@@ -78,6 +78,7 @@ export class ReplicaSweeper {
     // A failover may count on these volumes for as long as the row lists them. This leaves them to a remnant.
     if (plan === undefined && this.store.readNow((view) => passableVolumes(view, row)).length > 0)
       await this.locks.commit(row.id, (tx) => changeReplica(tx, row, NO_COPY));
+    if (plan !== undefined && trees.length === 0) return;
     const pinned = this.store.readNow((view) => pinnedVolumes(view, row));
     for (const tree of trees.filter((one) => !pinned.some((volume) => isTreeOf(one, volume))))
       if (!sending.includes(tree.label) && (plan === undefined || !this.isNeeded(tree, row, plan))) await tree.remove();

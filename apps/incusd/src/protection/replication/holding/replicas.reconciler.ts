@@ -35,8 +35,8 @@ export class ReplicasReconciler {
   private readonly underway = new Map<number, { readonly row: ReplicaRecord; readonly done: Promise<void> }>();
   /** The rows that wait for their next attempt, and how many were made. */
   private readonly retries = new Map<number, { readonly state: string; readonly count: number; timer: NodeJS.Timeout | undefined }>();
-  /** The IDs of the rows that may wait for work. Undefined: any row of this member may. */
-  private due: number[] | undefined;
+  /** The IDs of the `diverged` rows that wait until fewer rescues are under way. */
+  private readonly waitingRescues = new Set<number>();
   private unwatch: (() => void) | undefined;
 
   constructor(
@@ -71,32 +71,44 @@ export class ReplicasReconciler {
   private hear(commit: Commit): void {
     if (deletesInstance(commit)) return this.reconcileAll();
     const changed = changedRoles(commit);
-    if (changed.length === 0) return;
-    this.due = this.due?.concat(changed);
-    this.reconcile();
+    if (changed.length > 0) this.reconcile(changed);
+  }
+
+  private get isActive(): boolean {
+    return this.unwatch !== undefined && this.thisMember.isClustered;
   }
 
   private reconcileAll(): void {
-    this.due = undefined;
-    this.reconcile();
+    if (!this.isActive) return;
+    this.waitingRescues.clear();
+    const rows = this.store.readNow((view) => transitionalReplicasOn(view, this.thisMember.id));
+    this.follow([...this.retries.keys()], rows);
   }
 
-  private reconcile(): void {
-    if (!this.thisMember.isClustered) this.due = undefined;
-    if (this.unwatch === undefined || !this.thisMember.isClustered) return;
-    const { due, thisMember } = this;
-    const rows = this.store.readNow((view) =>
-      due === undefined ? transitionalReplicasOn(view, thisMember.id) : transitionalAmong(view, thisMember.id, due),
-    );
-    const ids = new Set(rows.map(({ id }) => id));
-    this.due = [...ids];
-    for (const id of this.retries.keys()) if (!ids.has(id)) this.retries.delete(id);
+  /** Reads only these rows, and those whose rescue can begin now. */
+  private reconcile(ids: readonly number[]): void {
+    if (!this.isActive) return;
+    const read = (some: readonly number[]): ReplicaRecord[] =>
+      this.store.readNow((view) => transitionalAmong(view, this.thisMember.id, some));
+    this.follow(ids, read(ids));
+    for (const id of this.waitingRescues) {
+      if (this.rescues >= RESCUES_AT_ONCE) break;
+      this.waitingRescues.delete(id);
+      this.follow([id], read([id]));
+    }
+  }
+
+  /** @param rows Those that wait for work. The other `ids` are finished. */
+  private follow(ids: readonly number[], rows: readonly ReplicaRecord[]): void {
+    const unfinished = new Set(rows.map(({ id }) => id));
+    for (const id of ids) if (!unfinished.has(id)) this.retries.delete(id);
     for (const row of rows) {
       const [retry, running] = [this.retries.get(row.id), this.underway.get(row.id)];
       // A promotion takes the instance's lock at once, even while the last steps of an earlier role are under way.
       const isBusy = running !== undefined && (row.state !== 'promoting' || running.row.state === 'promoting');
       if (isBusy || (retry?.timer !== undefined && retry.state === row.state)) continue;
-      if (row.state !== 'diverged' || this.rescues < RESCUES_AT_ONCE) this.underway.set(row.id, { row, done: this.attempt(row) });
+      if (row.state === 'diverged' && this.rescues >= RESCUES_AT_ONCE) this.waitingRescues.add(row.id);
+      else this.underway.set(row.id, { row, done: this.attempt(row) });
     }
   }
 
@@ -120,10 +132,10 @@ export class ReplicasReconciler {
     const retry = { state: row.state, count, timer: undefined as NodeJS.Timeout | undefined };
     const again = (): void => {
       retry.timer = undefined;
-      this.reconcile();
+      this.reconcile([row.id]);
     };
     retry.timer = clock.after(Math.min(RETRY_MS.first * 2 ** count, pauseMsMax), again);
     this.retries.set(row.id, retry);
-    this.reconcile();
+    this.reconcile([row.id]);
   }
 }
