@@ -11,7 +11,11 @@ import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.
 import { StoreOf } from '../../../core/store.port.js';
 import { driverRef } from '../../../instances/core/driver-ref.js';
 import { Log } from '../../../core/log.js';
+import { SharedRun } from '../../../core/shared-run.js';
+import { slicesOf } from '../../../core/sliced-read.js';
 import { isFreezable } from './freezable.js';
+
+const EXEMPTIONS_AT_ONCE = 25;
 
 /**
  * Puts running guests under this member's lease, and takes them out. A guest is under it for as long as others may take its instance: an
@@ -25,6 +29,9 @@ export class GuestLeases {
   private readonly commits = new Map<number, number>();
   /** Instances whose exemption is being committed. */
   private readonly exempting = new Set<number>();
+  /** Those that wait for the next transaction. Side by side, the transactions would all draw one row ID, and run again for each other. */
+  private readonly queued = new Set<number>();
+  private readonly inserts = new SharedRun(() => this.insertQueued());
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -65,8 +72,9 @@ export class GuestLeases {
     return this.locked(id, async () => {
       if (this.commits.has(id) || !isWanted()) return;
       this.exempting.add(id);
+      this.queued.add(id);
       try {
-        if (!(await this.store.transaction(async (tx) => insertExemption(tx, id, this.thisMember.id)))) return;
+        if (!(await this.inserts.next()).has(id)) return;
         this.specs.leaseExempt.add(id);
         this.cover(id);
       } finally {
@@ -96,6 +104,16 @@ export class GuestLeases {
       if (left === 0) this.commits.delete(id);
       else this.commits.set(id, left);
     }
+  }
+
+  /** @returns The instances that have their exemption now. */
+  private async insertQueued(): Promise<ReadonlySet<number>> {
+    const slices = slicesOf([...this.queued], EXEMPTIONS_AT_ONCE);
+    this.queued.clear();
+    const inserted: number[] = [];
+    for (const ids of slices)
+      inserted.push(...(await this.store.transaction(async (tx) => ids.filter((id) => insertExemption(tx, id, this.thisMember.id)))));
+    return new Set(inserted);
   }
 
   private cover(id: number): void {
