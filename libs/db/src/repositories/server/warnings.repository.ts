@@ -286,15 +286,17 @@ export function openWarnings(view: View, wanted: Resolved, nowMs: number): strin
       entity_id: number | null;
       last_seen_date: string;
     }>(
-      'SELECT uuid, node_id, type_code, entity_type_code, entity_id, last_seen_date FROM warnings WHERE status <> ? ORDER BY id',
+      `SELECT uuid, node_id, type_code, entity_type_code, entity_id, last_seen_date FROM warnings
+       WHERE status <> ? AND type_code = IFNULL(?, type_code) AND entity_id IS IFNULL(?, entity_id) ORDER BY id`,
       statusCode('resolved'),
+      kind === undefined ? null : WARNING_TYPES[kind].code,
+      entity?.id ?? null,
     )
     .filter(
       (row) =>
         !isLastingWarning(warningKindOf(row.type_code)) &&
         (nodeId === undefined || row.node_id === nodeId) &&
-        (kind === undefined || row.type_code === WARNING_TYPES[kind].code) &&
-        (entity === undefined || (row.entity_type_code === WARNING_ENTITIES[entity.type] && row.entity_id === entity.id)) &&
+        (entity === undefined || row.entity_type_code === WARNING_ENTITIES[entity.type]) &&
         // A new daemon cannot find a crash again.
         (before === undefined || row.type_code !== WARNING_TYPES.guestCrashed.code) &&
         (before === undefined || row.last_seen_date < before || isFromFuture(Date.parse(row.last_seen_date), nowMs)),
