@@ -29,6 +29,8 @@ import { leaseToAwaitMs } from './absent-owner.js';
 const ROUND_MS = 500;
 /** The next pass begins when the former one has done nothing for so long, in milliseconds. */
 const RETRY_MS = 30_000;
+/** A search that finds no instance to take is followed by a pause so many times as long. */
+const SEARCH_PAUSE = 10;
 
 /**
  * The leader's care for instances of members that are lost (`cluster.healing_threshold`): they run on other members, as far
@@ -40,6 +42,8 @@ export class HealingService {
   /** Fences and when they were certainly there, by token; milliseconds of `performance.now`, as all times here. */
   private readonly fencedSince = new Map<string, number>();
   private readonly nextTry = new Map<string, number>();
+  /** By node ID. */
+  private readonly nextSearch = new Map<number, number>();
   private unwatch: (() => void) | undefined;
   private readonly loop = new Loop(
     () => this.round(),
@@ -145,8 +149,12 @@ export class HealingService {
   }
 
   private async hasInstancesToTake({ id }: NodeRecord): Promise<boolean> {
+    const beganMs = performance.now();
+    if (beganMs < (this.nextSearch.get(id) ?? 0)) return false;
     const read = new SlicedRead(this.store);
-    return (await hasHealable(read, id)) || (await readSharedInstances(read, id)).length > 0;
+    if ((await hasHealable(read, id)) || (await readSharedInstances(read, id)).length > 0) return true;
+    this.nextSearch.set(id, performance.now() + Math.min((performance.now() - beganMs) * SEARCH_PAUSE, RETRY_MS));
+    return false;
   }
 }
 
