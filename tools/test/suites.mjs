@@ -142,7 +142,7 @@ export const SUITES = [
     needsRoot: false,
     environment: { INCUS_STOCK_DAEMON_70: '' },
   },
-  onHost('confinement', below('test/confinement')('containers. table.')),
+  onHost('confinement', ['test/confinement/']),
   // Its clients keep the cores busy, and they time out if other tests starve the daemons.
   { ...onHost('system/upgrade', system('cluster-upgrade-previous.'), 'previous release'), cores: 'all' },
   onHost('system', ['test/system/'], 'packaged Node', 'previous release', 'S3 server'),
@@ -224,7 +224,6 @@ export const SUITES = [
   forRelease('sandboxes', 'sandbox-', INSTANCES, NETWORKS, CLIENTS),
   forRelease('takeover', 'takeover. takeover-cluster.', TAKEOVER),
   slow('release/vms', release('debian-machine. disk-views. live-migration. machine- vm-'), VMS, ...FOR_RELEASE, 'other QEMUs'),
-  slow('confinement/vms', ['test/confinement/vms.'], [...VMS, 'test/confinement/']),
   variant('conformance-live', ['test/conformance/'], ['libs/api/', 'apps/incusd/src/core/http/'], 'stock daemon 7.0'),
   slow('release/install', release('readme-install.'), ['README.md', 'test/installed/', ...PACKAGES], 'build hosts'),
 
