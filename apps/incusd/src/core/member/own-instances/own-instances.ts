@@ -210,16 +210,16 @@ export class OwnInstances {
   /** A difference ends the process, so that no test can miss it. */
   private compareWithFullPass(): void {
     if ([...this.index.ids()].length > CHECKED_MAX) return;
-    try {
-      this.store.readNow((view) => {
-        const instances = listInstancesOfMember(view, this.thisMember.id);
+    this.store.readNow((view) => {
+      const instances = listInstancesOfMember(view, this.thisMember.id);
+      try {
         for (const following of this.followings) following.compare(view, instances);
-      });
-    } catch (error) {
-      process.nextTick(() => {
-        throw error;
-      });
-    }
+      } catch (error) {
+        process.nextTick(() => {
+          throw error;
+        });
+      }
+    });
   }
 }
 
