@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { ConfirmedMs } from '@incus/base/clock.js';
 import { LIFETIME_KEYS } from '@incus/api/instances/lifetime.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { changesLifetimes, listLifetimes } from '@incus/db/repositories/instances/lifetimes.repository.js';
+import { changedLifetimes, hasLifetime, listLifetimes } from '@incus/db/repositories/instances/lifetimes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Log } from '../../core/log.js';
 import type { Loop } from '../../core/loop.js';
@@ -47,7 +47,8 @@ export class LifetimeSweeper {
 
   start(): void {
     const look = (): void => void this.loop.now();
-    this.stopWatching = this.store.watch((commit) => void (changesLifetimes(commit) && look()), { onGap: look });
+    const isOwn = (id: number): boolean => this.store.readNow((view) => hasLifetime(view, this.thisMember.id, id));
+    this.stopWatching = this.store.watch((commit) => void (changedLifetimes(commit).some(isOwn) && look()), { onGap: look });
     look();
   }
 

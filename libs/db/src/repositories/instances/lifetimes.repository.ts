@@ -17,10 +17,19 @@ export const listLifetimes = (view: View, nodeId: number): { id: number; config:
     )
     .map(({ id, config }) => ({ id, config: parseConfig(config) }));
 
-/** Whether an instance may have to end earlier than before, or on a different member. */
-export const changesLifetimes = ({ changes }: Commit): boolean =>
-  changes.some(({ table, before, after }) => {
-    if (after === undefined) return false;
-    if (table === 'instances_config') return KEYS.includes(String(after['key']));
-    return table === 'instances' && before !== undefined && before['node_id'] !== after['node_id'];
+/** The instances that may have to end earlier than before, or on a different member. */
+export const changedLifetimes = ({ changes }: Commit): number[] =>
+  changes.flatMap(({ table, before, after }) => {
+    if (after === undefined) return [];
+    if (table === 'instances_config') return KEYS.includes(String(after['key'])) ? [Number(after['instance_id'])] : [];
+    return table === 'instances' && before !== undefined && before['node_id'] !== after['node_id'] ? [Number(after['id'])] : [];
   });
+
+/** Whether {@link listLifetimes} has this instance. */
+export const hasLifetime = (view: View, nodeId: number, id: number): boolean =>
+  view.get(
+    `SELECT 1 FROM instances i CROSS JOIN instances_config c ON c.instance_id = i.id WHERE i.id = ? AND i.node_id = ? AND c.key IN (?, ?, ?, ?)`,
+    id,
+    nodeId,
+    ...KEYS,
+  ) !== undefined;
