@@ -51,6 +51,7 @@ export class HealthService {
     const { store, thisMember } = this;
     const { commit } = store.log.status();
     const [members, protection] = await Promise.all([this.survey.read(), this.protection.recent()]);
+    const [replication, repositoryBackups] = await Promise.all([describeAll(store), backupFacts(store, thisMember.isClustered)]);
     return {
       nowMs: clock.nowMs(),
       self: thisMember.isClustered ? thisMember.name : '',
@@ -61,14 +62,14 @@ export class HealthService {
       isFinalized: store.schemaVersion >= store.newestSchema,
       members,
       protection,
-      replication: store.readNow((view) => describeAll(view, clock.nowMs())),
+      replication,
       breaches: store.readNow((view) => layoutOf(view)).breaches(),
       listeners: store.readNow(listenerFacts),
       routes: store.readNow((view) => routeFacts(view, clock.nowMs())),
       credentials: this.credentials.read(),
       notificationTargets: store.readNow(listNotificationTargets),
       warnings: store.readNow((view) => listWarnings(view, undefined)).filter(({ status }) => status === 'new'),
-      repositoryBackups: store.readNow((view) => backupFacts(view, clock.nowMs(), thisMember.isClustered)),
+      repositoryBackups,
       backups: store.readNow(storedBackups),
     };
   }

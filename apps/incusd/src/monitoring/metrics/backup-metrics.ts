@@ -1,7 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { clock } from '../../core/clock.js';
 import { type BackupFacts, backupFacts } from '../health/facts/backup-facts.js';
 import { faultTolerance } from '../../core/member/fault-tolerance.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
@@ -15,7 +14,7 @@ const KEPT_MS = 30_000;
 /** This member's share of the series about scheduled backup jobs and repositories. */
 @Injectable()
 export class BackupMetrics {
-  private kept: { readonly untilMs: number; readonly facts: BackupFacts } | undefined;
+  private kept: { readonly untilMs: number; readonly facts: Promise<BackupFacts> } | undefined;
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -23,14 +22,16 @@ export class BackupMetrics {
     @PeersOf private readonly peers: Peers,
   ) {}
 
-  text(allowed: ReadonlySet<string> | undefined): string {
-    return backupSeries(this.facts(), this.share(), allowed);
+  async text(allowed: ReadonlySet<string> | undefined): Promise<string> {
+    return backupSeries(await this.facts(), this.share(), allowed);
   }
 
-  private facts(): BackupFacts {
+  private facts(): Promise<BackupFacts> {
     if (this.kept === undefined || this.kept.untilMs <= performance.now()) {
-      const facts = this.store.readNow((view) => backupFacts(view, clock.nowMs(), this.thisMember.isClustered));
-      this.kept = { untilMs: performance.now() + KEPT_MS, facts };
+      const kept = { untilMs: performance.now() + KEPT_MS, facts: backupFacts(this.store, this.thisMember.isClustered) };
+      this.kept = kept;
+      // The next scrape tries again.
+      kept.facts.catch(() => void (this.kept === kept && (this.kept = undefined)));
     }
     return this.kept.facts;
   }

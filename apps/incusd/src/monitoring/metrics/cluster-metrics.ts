@@ -56,7 +56,7 @@ export class ClusterMetrics {
     const { newestAt } = backupsNow(this.store);
     return [
       workloadSeries(await this.workload.read()),
-      replicationSeries(this.store.readNow((view) => describeAll(view, clock.nowMs(), this.thisMember.id))),
+      replicationSeries(await describeAll(this.store, this.thisMember.id)),
       gaugeText(
         'incus_credentials_expiring',
         'Trusted certificates and API tokens that are near their end or have expired.',

@@ -26,6 +26,6 @@ export class ServerMetrics {
     const { isFirst } = this.backups.share();
     const projects = isFirst || !isOnce ? projectSeries(this.store, allowed) : '';
     const protection = isFirst ? await this.protection.text(allowed) : '';
-    return [projects, this.backups.text(allowed), protection, await this.services.text(allowed), ...own].join('');
+    return [projects, await this.backups.text(allowed), protection, await this.services.text(allowed), ...own].join('');
   }
 }

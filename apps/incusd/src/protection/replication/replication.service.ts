@@ -30,11 +30,11 @@ export class ReplicationService {
     @Inject(OperationsService) private readonly operations: OperationsService,
   ) {}
 
-  list(caller: Caller): Promise<InstanceReplication[]> {
-    return this.store.read((view) =>
-      describeAll(view, clock.nowMs()).filter(
-        ({ project, name }) => (caller.allProjects || project === caller.project) && sees(caller, 'instance', project, name),
-      ),
+  async list(caller: Caller): Promise<InstanceReplication[]> {
+    // The slices read what this member has, so it catches up first.
+    await this.store.read(() => undefined);
+    return (await describeAll(this.store)).filter(
+      ({ project, name }) => (caller.allProjects || project === caller.project) && sees(caller, 'instance', project, name),
     );
   }
 

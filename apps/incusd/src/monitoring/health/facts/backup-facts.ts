@@ -3,8 +3,10 @@ import type { BackupJob } from '@incus/api/storage/backup-repository.js';
 import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
-import type { View } from '@incus/db/store/store.js';
-import { type JobPlan, listJobPlans, statusOf, typeOf } from '../../../protection/backups/jobs/job-plans.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import { clock } from '../../../core/clock.js';
+import { SlicedRead } from '../../../core/sliced-read.js';
+import { type JobPlan, plansOfRepositories, readSubjectPlans, statusOf, typeOf } from '../../../protection/backups/jobs/job-plans.js';
 import { isInSet, volumesIn } from '../../../protection/backups/core/set-members.js';
 import { pastMs } from '@incus/base/clock.js';
 import { findSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
@@ -41,18 +43,21 @@ type MemberName = (nodeId: number | null | undefined) => string;
 
 export const hasFailed = ({ problem, error }: ScheduledJob): boolean => problem !== '' || error !== '';
 
-export function backupFacts(view: View, nowMs: number, isClustered: boolean): BackupFacts {
-  const names = new Map(isClustered ? listNodes(view).map(({ id, name }) => [id, name]) : []);
+export async function backupFacts(store: Pick<Store, 'readNow'>, isClustered: boolean): Promise<BackupFacts> {
+  const read = new SlicedRead(store);
+  const names = new Map(isClustered ? read.now(listNodes).map(({ id, name }) => [id, name]) : []);
   const memberName: MemberName = (nodeId) => names.get(nodeId ?? 0) ?? '';
+  const all = [...(await readSubjectPlans(read)), ...read.now((view) => plansOfRepositories(view))];
   // A failed drill counts also if it was requested.
-  const plans = listJobPlans(view).filter(({ schedule, kind, state }) => schedule !== '' || (kind === 'drill' && Boolean(state?.error)));
+  const plans = all.filter(({ schedule, kind, state }) => schedule !== '' || (kind === 'drill' && Boolean(state?.error)));
+  const seen = new Set<number>();
   return {
-    jobs: plans.map((plan) => ({
-      ...jobOf(plan, nowMs, memberName),
+    jobs: await read.map(plans, (view, plan) => ({
+      ...jobOf(plan, clock.nowMs(), memberName),
       omission: (plan.kind !== 'drill' && plan.subject && findSeries(view, plan.subject)?.omission) || '',
     })),
-    repositories: listBackupRepositories(view).map(({ name, damage }) => ({ name, damage: damage?.text ?? '' })),
-    uncovered: uncoveredVolumes(view, plans, memberName),
+    repositories: read.now(listBackupRepositories).map(({ name, damage }) => ({ name, damage: damage?.text ?? '' })),
+    uncovered: await read.collect(plans, (view, slice) => uncoveredVolumes(view, slice, memberName, seen)),
   };
 }
 
@@ -73,15 +78,18 @@ function jobOf(plan: JobPlan, nowMs: number, memberName: MemberName): ScheduledJ
   };
 }
 
-function uncoveredVolumes(view: View, plans: readonly JobPlan[], memberName: MemberName): UncoveredVolume[] {
-  const found = new Map<number, UncoveredVolume>();
+/** @param seen The IDs of the volumes that were found before. */
+function uncoveredVolumes(view: View, plans: readonly JobPlan[], memberName: MemberName, seen: Set<number>): UncoveredVolume[] {
+  const found: UncoveredVolume[] = [];
   for (const { kind, subject, repositoryName: repository } of plans) {
     if (kind !== 'instance' || subject?.kind !== 'instance') continue;
     const instance = { project: subject.project, name: subject.name };
     const leftOut = volumesIn(mountsOf(view, subject.instance)).filter((one) => !isInSet(subject.instance, one, true));
     for (const { id, project, pool, name, nodeId, contentType, config } of leftOut.map(({ volume }) => volume))
-      if (contentType !== 'iso' && !config['backups.schedule'] && !found.has(id))
-        found.set(id, { project, pool, name, member: memberName(nodeId), repository, instance });
+      if (contentType !== 'iso' && !config['backups.schedule'] && !seen.has(id)) {
+        seen.add(id);
+        found.push({ project, pool, name, member: memberName(nodeId), repository, instance });
+      }
   }
-  return [...found.values()];
+  return found;
 }

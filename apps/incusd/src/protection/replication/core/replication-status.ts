@@ -1,20 +1,22 @@
 import { type CopyStatus, type InstanceCopy, type InstanceReplication, REPLICATION_MEMBERS } from '@incus/api/instances/replication.js';
 import { replicationEntries, replicationIntervalMs } from '@incus/api/instances/replication-config.js';
 import { findFailover } from '@incus/db/repositories/replication/failovers.repository.js';
-import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstanceById, type InstanceRecord, listInstancesByIds } from '@incus/db/repositories/instances/instances.repository.js';
 import { findLeaseMs } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import {
   borrowedVolumes,
   completeCopies,
   planReplication,
-  replicatedInstances,
+  replicatedIds,
   type ReplicationPlan,
   shownTo,
 } from '@incus/db/repositories/replication/replication-plans.js';
-import type { View } from '@incus/db/store/store.js';
+import type { Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { isFromFuture } from '@incus/base/clock.js';
+import { clock } from '../../../core/clock.js';
+import { SlicedRead } from '../../../core/sliced-read.js';
 import { lostSeconds } from './failover-message.js';
 
 /** One update may fail or be slow. */
@@ -24,10 +26,16 @@ const overdueAfterMs = (intervalMs: number): number => 2 * intervalMs + 60_000;
 export const staysWithMember = ({ expandedConfig }: InstanceRecord): boolean => /stop$/.test(expandedConfig['cluster.evacuate'] ?? '');
 
 /** @param nodeId Undefined: the replicated instances of all members. */
-export const describeAll = (view: View, nowMs: number, nodeId?: number): InstanceReplication[] =>
-  replicatedInstances(view, nodeId)
-    .map((instance) => describeReplication(view, instance, nowMs))
-    .filter(({ members, copies }) => members !== '' || copies.length > 0);
+export async function describeAll(store: Pick<Store, 'readNow'>, nodeId?: number): Promise<InstanceReplication[]> {
+  const read = new SlicedRead(store);
+  const ids = read.now((view) => replicatedIds(view, nodeId));
+  const all = await read.collect(ids, (view, slice) =>
+    listInstancesByIds(view, slice)
+      .sort((a, b) => a.id - b.id)
+      .map((instance) => describeReplication(view, instance, clock.nowMs())),
+  );
+  return all.filter(({ members, copies }) => members !== '' || copies.length > 0);
+}
 
 export function describeReplication(view: View, instance: InstanceRecord, nowMs: number): InstanceReplication {
   const plan = planReplication(view, instance, isSharedPool);
