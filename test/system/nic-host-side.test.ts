@@ -1,5 +1,5 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
@@ -243,10 +243,15 @@ test("a user of the host who is a container's root cannot pass to its staged vol
   const id = 900_000_000;
   ok('init', 'bb', 'mapped', '-c', 'security.idmap.isolated=true', '-c', `raw.idmap=both ${id} 0`);
   incus('storage volume attach default data mapped /data');
+  // The stage exists only during the start.
+  const [devices, passed] = [join(daemon.dir, 'devices/mapped'), join(daemon.dir, 'passed')];
+  const asUser = `setpriv --reuid ${id} --regid ${id} --clear-groups`;
+  const probe = `for path in ${devices} ${devices}/stage; do ${asUser} test -x $path; echo $?; done; test -d ${devices}/stage/0 && echo staged`;
+  ok('config', 'set', 'mapped', `raw.lxc=lxc.hook.start-host = sh -c '(${probe}) >${passed}'`);
   incus('start mapped');
   expect(incus('exec mapped -- cat /proc/mounts')).toContain(' /data ');
-  const canPass = (path: string): boolean => spawnSync('test', ['-x', join(daemon.dir, path)], { uid: id, gid: id }).status === 0;
-  expect([canPass('devices'), canPass('devices/mapped')]).toEqual([true, false]);
+  expect(readFileSync(passed, 'utf8')).toBe('0\n1\nstaged\n');
+  expect(existsSync(join(devices, 'stage'))).toBe(false);
 });
 
 const mesh = `hn${tag}`;
