@@ -67,14 +67,16 @@ test.each([false, true])('an overlay shows the files of the container and forget
 test('a user of the host cannot reach a volume in which a container has put a set-user-ID program', () => {
   incus.ok('storage volume create dir tools initial.mode=0755');
   incus.ok('config device add c a disk pool=dir source=tools path=/a');
+  // The stage has the volume, and exists only during a start.
+  const [stage, seen] = [join(incus.daemon.dir, 'devices/c/stage'), join(incus.daemon.dir, 'stage-seen')];
+  incus.daemon.ok(['config', 'set', 'c', `raw.lxc=lxc.hook.start-host = sh -c 'stat -c "%u %a" ${stage} >${seen}'`]);
   incus.ok('start c');
+  incus.ok('config unset c raw.lxc');
   guest('cp /bin/busybox /a; chmod 4755 /a/busybox');
   expect(statSync(join(volume('tools'), 'busybox'))).toMatchObject({ uid: 0, mode: 0o104755 });
-  // The second directory has the volume during a start.
-  for (const path of [volume('tools'), join(incus.daemon.dir, 'devices/c')])
-    expect(() => execFileSync('stat', [`${path}/.`], { uid: 65_534, gid: 65_534, stdio: 'pipe' })).toThrow('Permission denied');
+  expect(() => execFileSync('stat', [`${volume('tools')}/.`], { uid: 65_534, gid: 65_534, stdio: 'pipe' })).toThrow('Permission denied');
   // The container's root can be a user of the host, and must not write where the daemon does.
-  expect(statSync(join(incus.daemon.dir, 'devices/c'))).toMatchObject({ uid: 0, mode: 0o40710 });
+  expect(readFileSync(seen, 'utf8')).toBe('0 710\n');
   expect(readFileSync('/proc/self/mountinfo', 'utf8')).not.toContain(join(incus.daemon.dir, 'devices'));
 });
 
