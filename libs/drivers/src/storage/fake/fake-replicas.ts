@@ -9,7 +9,7 @@ import { freeVolumePath, listVolumes, snapshotPath, snapshotsPath, sourcePath, v
 import { receiveDocument, sendDocument } from '../transport/channel.js';
 import { removeIfEmpty } from '../trees/tree-paths.js';
 import { copySmallTree } from '../../host/lanes/copy-tree.js';
-import { mkdir, readdir, rename, rm } from '../../host/lanes/files.js';
+import { lstat, mkdir, readdir, rename, rm } from '../../host/lanes/files.js';
 import { filled, readFiles, writeFiles } from './fake-trees.js';
 
 /** Works only between fakes: each update sends all files. */
@@ -59,6 +59,10 @@ export class FakeReplicas implements Replicas {
     return Promise.resolve();
   }
 
+  async isUnchangedSince(pool: PoolSpec, volume: VolumeRef, sinceMs: number): Promise<boolean> {
+    return !(await hasChangedSince(volumePath(pool, volume), sinceMs));
+  }
+
   async sendFiles(_pool: PoolSpec, directory: string, without: string | undefined, { channel }: FilesOrder): Promise<void> {
     await sendDocument(channel, await readFiles(directory, without));
   }
@@ -82,4 +86,11 @@ export class FakeReplicas implements Replicas {
     if (!('snapshot' in from)) await removeIfEmpty(snapshotsPath(pool, from));
     await this.rename(pool, from, tree);
   }
+}
+
+async function hasChangedSince(path: string, sinceMs: number): Promise<boolean> {
+  const found = await lstat(path);
+  if (found.ctimeMs >= sinceMs) return true;
+  for (const name of found.isDirectory() ? await readdir(path) : []) if (await hasChangedSince(join(path, name), sinceMs)) return true;
+  return false;
 }
