@@ -10,7 +10,6 @@ import type { Commit, Store, View } from '@incus/db/store/store.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { mayLeaveMember } from '../../cluster/evacuation/movable-instances.js';
 import { Log } from '../../core/log.js';
-import { clock } from '../../core/clock.js';
 import { type Followed, OwnInstances } from '../../core/member/own-instances/own-instances.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
@@ -59,7 +58,6 @@ function exemptionOf(view: View, instance: InstanceRecord): { readonly isWanted:
 @Injectable()
 export class LeaseExemptionsReconciler {
   private readonly underway = new Map<number, Promise<void>>();
-  private readonly timers = new Set<NodeJS.Timeout>();
   private exemptions: Followed | undefined;
   private unwatch: (() => void) | undefined;
 
@@ -104,8 +102,6 @@ export class LeaseExemptionsReconciler {
   private endFollowing(): void {
     this.exemptions?.end();
     this.exemptions = undefined;
-    for (const timer of this.timers) clearTimeout(timer);
-    this.timers.clear();
   }
 
   /** Side by side, because each waits for the lock of its instance. */
@@ -124,11 +120,6 @@ export class LeaseExemptionsReconciler {
       },
     );
     this.underway.delete(id);
-    if (this.exemptions === undefined) return;
-    const timer = clock.after(pauseMs, () => {
-      this.timers.delete(timer);
-      this.exemptions?.again(id);
-    });
-    this.timers.add(timer);
+    this.exemptions?.againAfter(id, pauseMs);
   }
 }

@@ -27,6 +27,8 @@ export class Following<T> {
   readonly due = new Set<number>();
   /** They are tried again later. */
   readonly failed = new Set<number>();
+  /** Each makes one instance due after a pause. */
+  readonly timers = new Set<NodeJS.Timeout>();
   private readonly statements = new Set<string>();
   /** Every word of the statements, which includes the names of their tables. */
   private readonly words = new Set<string>();

@@ -3,6 +3,7 @@ import { Injectable } from '@nestjs/common';
 import { idsOfMember, idsOfProfile, idsOfProject, ownersOf, tiesOf } from '@incus/db/repositories/instances/instance-changes.js';
 import { type InstanceRecord, listInstancesByIds, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Commit, Revision, Store, View } from '@incus/db/store/store.js';
+import { clock } from '../../clock.js';
 import { Log } from '../../log.js';
 import { Loop } from '../../loop.js';
 import { StoreOf } from '../../store.port.js';
@@ -21,6 +22,8 @@ const CHECKED_MAX = 200;
 export interface Followed {
   /** Derives an instance again, because something outside the database has changed. */
   again(id: number): void;
+  /** The same after a pause, unless `end` is called first. */
+  againAfter(id: number, pauseMs: number): void;
   end(): void;
 }
 
@@ -75,13 +78,19 @@ export class OwnInstances {
     this.followings.add(following);
     for (const id of this.index.ids()) following.due.add(id);
     this.passes.after(COLLECT_MS);
-    return {
-      again: (id) => {
-        following.due.add(id);
-        this.passes.after(COLLECT_MS);
-      },
-      end: () => this.end(following),
+    const again = (id: number): void => {
+      following.due.add(id);
+      this.passes.after(COLLECT_MS);
     };
+    const againAfter = (id: number, pauseMs: number): void => {
+      if (!this.followings.has(following)) return;
+      const timer = clock.after(pauseMs, () => {
+        following.timers.delete(timer);
+        again(id);
+      });
+      following.timers.add(timer);
+    };
+    return { again, againAfter, end: () => this.end(following) };
   }
 
   /** Resolves when every derivation has seen the commits that this member had at the call. */
@@ -96,6 +105,7 @@ export class OwnInstances {
 
   private end(following: Following<unknown>): void {
     this.followings.delete(following);
+    for (const timer of following.timers) clearTimeout(timer);
     if (this.followings.size > 0) return;
     this.unwatch?.();
     this.unwatch = undefined;

@@ -22,7 +22,6 @@ export class ReplicationScheduler {
   private readonly stopped = new AbortController();
   private readonly underway = new Set<Promise<void>>();
   private readonly aligning = new Set<number>();
-  private readonly retryTimers = new Set<NodeJS.Timeout>();
   private jobTimer: NodeJS.Timeout | undefined;
   /** When that timer rings. */
   private nextMs = Infinity;
@@ -50,7 +49,7 @@ export class ReplicationScheduler {
   async stop(): Promise<void> {
     this.stopped.abort();
     this.plans?.end();
-    for (const timer of [this.jobTimer, ...this.retryTimers]) clearTimeout(timer);
+    clearTimeout(this.jobTimer);
     await Promise.all(this.underway);
     await this.copies.stop();
   }
@@ -77,19 +76,10 @@ export class ReplicationScheduler {
       if (this.stopped.signal.aborted) return;
       await this.rows.align(id).catch((error: unknown) => {
         this.log.warn({ reason: messageOf(error), instance: id }, 'could not give up the replicas of an instance; retrying');
-        this.planLater(id);
+        this.plans?.againAfter(id, RETRY_MS);
       });
       this.aligning.delete(id);
     }
-  }
-
-  private planLater(id: number): void {
-    if (this.stopped.signal.aborted) return;
-    const timer = clock.after(RETRY_MS, () => {
-      this.retryTimers.delete(timer);
-      this.planAgain(id);
-    });
-    this.retryTimers.add(timer);
   }
 
   private beginDue(): void {
