@@ -76,7 +76,7 @@ export const clientAddress = (socket: Socket): string =>
   (clients.size === 0 ? undefined : clients.get(connectionOf(socket))) ?? plainAddress(socket.remoteAddress ?? '');
 
 /** IPv4 clients of a dual-stack listener appear as mapped addresses; the contract shows them plain. */
-const plainAddress = (address: string): string => address.replace(/^::ffff:(?=\d+\.)/, '');
+export const plainAddress = (address: string): string => address.replace(/^::ffff:(?=\d+\.)/, '');
 
 /** Whether `core.https_trusted_proxy` names an address. */
 export function isTrustedProxy(config: ServerConfig, address: string): boolean {

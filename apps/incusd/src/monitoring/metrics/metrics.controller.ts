@@ -7,6 +7,7 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import { joinHostPort } from '@incus/base/host-port.js';
 import type { Caller } from '../../core/access/caller.js';
 import { fingerprintOf } from '../../core/http/identify.js';
+import { plainAddress } from '../../core/http/proxy-protocol.js';
 import { raw, type Reply } from '../../core/http/reply.js';
 import { CallerOf, HttpRequest, QueryOf } from '../../core/http/request.js';
 import { cameToMetricsAddress } from '../../server/https-listener.js';
@@ -39,5 +40,5 @@ const certificateOf = ({ raw: { socket } }: FastifyRequest): string => (socket i
 /** The address at which a request has reached the listener for metrics. */
 function metricsAddressOf({ raw: request }: FastifyRequest): string | undefined {
   const { localAddress = '', localPort = 0 } = request.socket;
-  return cameToMetricsAddress(request) ? joinHostPort(localAddress.replace(/^::ffff:(?=\d+\.)/, ''), localPort) : undefined;
+  return cameToMetricsAddress(request) ? joinHostPort(plainAddress(localAddress), localPort) : undefined;
 }

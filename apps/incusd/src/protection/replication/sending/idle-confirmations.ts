@@ -2,6 +2,7 @@ import { confirmCopies, type CopyConfirmation } from '@incus/db/repositories/rep
 import type { Store } from '@incus/db/store/store.js';
 import type { Log } from '../../../core/log.js';
 import { Loop } from '../../../core/loop.js';
+import { slicesOf } from '../../../core/sliced-read.js';
 
 /** The checks of a member's idle copies are due together, and most end within this time. */
 const COLLECT_MS = 250;
@@ -34,10 +35,9 @@ export class IdleConfirmations {
   }
 
   private async commit(): Promise<void> {
-    const groups = this.waiting.splice(0);
-    for (let at = 0; at < groups.length; at += GROUPS_MAX) {
+    for (const groups of slicesOf(this.waiting.splice(0), GROUPS_MAX)) {
       await this.store.transaction(async (tx) => {
-        for (const group of groups.slice(at, at + GROUPS_MAX)) confirmCopies(tx, group);
+        for (const group of groups) confirmCopies(tx, group);
       });
     }
   }
