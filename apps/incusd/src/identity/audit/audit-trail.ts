@@ -28,7 +28,7 @@ const ENTRIES_MAX = 500;
 const PRUNED_MS = 3600_000;
 /** Of one transaction. As many follow as it takes. */
 const PRUNED_MAX = 1000;
-/** `audit.max_records` removes no younger record, so that nobody can hide a request behind a flood of others. */
+/** Younger records stay despite `audit.max_records`. Otherwise a caller could erase its traces by sending many requests. */
 const SAFE_MS = 7 * 24 * 3600_000;
 const MAX_RECORDS_SCHEMA = 26;
 
@@ -179,7 +179,8 @@ export class AuditTrail implements Auditor {
   /** Removes what is older than `audit.retention` or beyond `audit.max_records`, and records that. */
   private async prune(): Promise<void> {
     const { trustedClock, store } = this.options;
-    const [nowMs, latestMs] = [trustedClock.confirmedMs(), trustedClock.latestMs()];
+    const nowMs = trustedClock.confirmedMs();
+    const latestMs = trustedClock.latestMs();
     const config = globalConfigNow(store);
     const keptMs = (expiryAfter(new Date(nowMs), config.text('audit.retention'))?.getTime() ?? Number.POSITIVE_INFINITY) - nowMs;
     if (Math.abs(nowMs - this.prunedAtMs) < Math.min(PRUNED_MS, keptMs)) return;

@@ -144,7 +144,8 @@ test('two lost members share the starts of one survivor, and a second pass repea
   let open = (): void => undefined;
   gate = new Promise((resolve) => (open = resolve));
   const healing = newLeader();
-  const [ofA, ofC] = [await fence('a'), await fence('c')];
+  const ofA = await fence('a');
+  const ofC = await fence('c');
   const passes = [healing.heal(nodeOf('a'), ofA, () => undefined), healing.heal(nodeOf('c'), ofC, () => undefined)];
   expect(healing.isTaking(nodeOf('a'))).toBe(true);
   await until(() => !healing.isTaking(nodeOf('a')), PATIENCE_MS, 'the end of the failovers');

@@ -73,7 +73,9 @@ export async function protectionRows(
     .now((view) => listBuckets(view, {}))
     .map(
       (bucket): Protection => ({
-        ...{ type: 'bucket', ...place({ ...bucket, location: bucket.location ?? '' }), pool: bucket.pool },
+        type: 'bucket',
+        ...place({ ...bucket, location: bucket.location ?? '' }),
+        pool: bucket.pool,
         failover: orNone(bucket.nodeId === null ? EVERYWHERE : undefined, 'not-replicable', 'Buckets in local pools are not replicated'),
         restores: restoresOf(backups?.buckets.get(bucket.id)),
       }),

@@ -21,7 +21,8 @@ const rowsOf = (table: string, id: number, config: ConfigMap): string[] =>
 /** A restricted project with the instances `a` and `b`, and a network. */
 async function tenant(config: ConfigMap, type: 'bridge' | 'ovn' = 'bridge', isOwnNetwork = false) {
   const id = (lastId += 100);
-  const [name, features] = [`n${id}`, { 'features.profiles': 'true', 'features.networks': String(isOwnNetwork) }];
+  const name = `n${id}`;
+  const features = { 'features.profiles': 'true', 'features.networks': String(isOwnNetwork) };
   await slice.sql(
     `INSERT INTO projects (id, name, description) VALUES (${id}, '${name}', '')`,
     ...rowsOf('project', id, { restricted: 'true', ...features }),

@@ -66,14 +66,16 @@ function shareOf(view: View, project: ProjectRecord, network: string): number | 
  */
 export function requireSubnetShares(view: View, projectName: string, changes: readonly Change<JudgedInstance>[]): void {
   const replaced = changes.flatMap(({ before }) => before ?? []);
-  const [had, wanted] = [furtherNics(replaced), furtherNics(changes.map(({ after }) => after))];
+  const had = furtherNics(replaced);
+  const wanted = furtherNics(changes.map(({ after }) => after));
   const growing = [...wanted].filter(([network, count]) => count > (had.get(network) ?? 0));
   const project = growing.length === 0 ? undefined : findProject(view, projectName);
   if (project === undefined || !isRestrictedProject(project.config) || project.config[LIFTING_KEY] === 'allow') return;
   const names = new Set(replaced.map(({ name }) => name));
   const ofOthers = furtherNics(judgedInstances(view, 'i.project_id = ?', [project.id]).filter(({ name }) => !names.has(name)));
   for (const [network, count] of growing) {
-    const [share, total] = [shareOf(view, project, network), count + (ofOthers.get(network) ?? 0)];
+    const share = shareOf(view, project, network);
+    const total = count + (ofOthers.get(network) ?? 0);
     if (share === undefined || total <= share) continue;
     throw invalid(
       `Too many NICs on the shared network ${quote(network)}: project ${quote(projectName)} may have one for each instance and ${share} more, and would have ${total} more. Remove NICs, or use a network of the project`,

@@ -40,7 +40,7 @@ export async function mountPointsBelow(path: string): Promise<string[]> {
 
 /**
  * A mount comes off after those on it. Of two mounts on the same parent, the one with the shorter path may cover the other.
- * The order of the table does not tell: Linux 6.8 lists a mount by when it was created, not by when it was attached.
+ * The order of the table does not tell: newer kernels can list a mount before its parent.
  */
 export function inUnmountOrder<Mount extends Pick<MountEntry, 'id' | 'parentId' | 'mountPoint'>>(mounts: readonly Mount[]): Mount[] {
   const ids = new Set(mounts.map(({ id }) => id));
