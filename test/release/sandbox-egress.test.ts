@@ -136,6 +136,20 @@ test('a name with a private address needs the administrator, and a link-local on
   expect(reached('box')).toEqual(['office.test']);
 });
 
+test('a new address of the host or of a network counts as private within seconds', async () => {
+  const isPrivate = (subnet: string): boolean => readFileSync(gatewayPath('proxy/private.map'), 'utf8').includes(`${subnet} `);
+  const changes = [
+    ['192.0.2.7/32', () => onHost('ip address add 192.0.2.7/32 dev lo'), () => onHost('ip address del 192.0.2.7/32 dev lo')],
+    ['192.0.2.8/32', () => ok('network forward create egr0 192.0.2.8'), () => ok('network forward delete egr0 192.0.2.8')],
+  ] as const;
+  for (const [subnet, add, remove] of changes) {
+    add();
+    await until(() => isPrivate(subnet), PATIENCE_MS, `the entry for ${subnet}`);
+    remove();
+    await until(() => !isPrivate(subnet), PATIENCE_MS, `the removal of ${subnet}`);
+  }
+});
+
 test.each([0, 1])('the guest answers the host, neighbours and forwards, with bridge netfilter %d', async (isFiltered) => {
   onHost(`echo ${isFiltered} > /proc/sys/net/bridge/bridge-nf-call-iptables`);
   await listen(pidOf('box'));

@@ -168,7 +168,7 @@ import { EgressController } from './egress/egress.controller.js';
 import { EgressReconciler } from './egress/egress.reconciler.js';
 import { EgressService } from './egress/egress.service.js';
 import { RefusalRecords } from './egress/refusal-records.js';
-import { GatewayKeeper } from './egress/gateway-keeper.js';
+import { OwnGateway } from './egress/own-gateway.js';
 import { HostPortsController } from './ports/host-ports.controller.js';
 import { HostPorts } from './ports/host-ports.service.js';
 import { InstanceNeeds } from './ports/instance-needs.js';
@@ -267,7 +267,7 @@ import { GuestUpdates } from './guest/guest-updates.js';
     EgressReconciler,
     EgressService,
     RefusalRecords,
-    GatewayKeeper,
+    OwnGateway,
     InstanceAclsReconciler,
     NicMtusReconciler,
     InstanceImportService,

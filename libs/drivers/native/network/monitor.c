@@ -11,6 +11,7 @@
  *   foreign                     a different table, or one of its chains or rules, was changed
  *   commit                      the end of an nftables transaction
  *   link NAME                   an interface was deleted, is down, or lost an address
+ *   address                     an IPv4 address was added or removed
  *   carrier NAME                an interface is up, and has no carrier
  *   bridge NAME                 a bridge was created
  */
@@ -110,6 +111,9 @@ static void hear_link(const struct nlmsghdr *message)
 	const char *name;
 	char found[IF_NAMESIZE];
 
+	if ((message->nlmsg_type == RTM_NEWADDR || message->nlmsg_type == RTM_DELADDR) &&
+	    ((const struct ifaddrmsg *)NLMSG_DATA(message))->ifa_family == AF_INET)
+		say("address", NULL);
 	if (message->nlmsg_type == RTM_DELADDR) {
 		if (if_indextoname(((const struct ifaddrmsg *)NLMSG_DATA(message))->ifa_index, found) != NULL)
 			say("link", found);

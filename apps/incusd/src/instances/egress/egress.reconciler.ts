@@ -21,7 +21,8 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { attachedNics } from '../devices/nic/nic-selectors.js';
 import { hostNameOf } from '../devices/nic/nic-specs.js';
 import { LiveUpdate } from '../update/live-update.service.js';
-import { GatewayKeeper } from './gateway-keeper.js';
+import { SETTINGS_TABLES } from './gateway-settings.js';
+import { OwnGateway } from './own-gateway.js';
 
 const RETRY_MS = 10_000;
 /** Starts and stops share a pass, and a changed network is applied before it. */
@@ -55,7 +56,7 @@ export class EgressReconciler implements AclEnforcer {
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(LiveUpdate) private readonly live: LiveUpdate,
-    @Inject(GatewayKeeper) private readonly keeper: GatewayKeeper,
+    @Inject(OwnGateway) private readonly gateway: OwnGateway,
     @Inject(WarningsService) private readonly warnings: WarningsService,
     @Log private readonly log: Log,
   ) {}
@@ -72,7 +73,7 @@ export class EgressReconciler implements AclEnforcer {
   async stop(): Promise<void> {
     for (const unwatch of this.unwatch) unwatch();
     void this.passes.stop();
-    await this.keeper.stop();
+    await this.gateway.stop();
   }
 
   async reconcile(): Promise<ApplyFailure[]> {
@@ -84,7 +85,7 @@ export class EgressReconciler implements AclEnforcer {
   problemOf(instance: InstanceRecord): string {
     const { project, name } = instance;
     const failure = this.failures.all.find((one) => one.project === project && one.name === name);
-    if (this.portsOf(instance).some((port) => this.keeper.closedPorts.has(port)))
+    if (this.portsOf(instance).some((port) => this.gateway.closedPorts.has(port)))
       return `All traffic is blocked until the egress list can be applied: ${failure?.reason ?? 'Instance is busy'}`;
     return failure === undefined ? '' : notApplied(failure.reason);
   }
@@ -95,6 +96,7 @@ export class EgressReconciler implements AclEnforcer {
       const id = (after ?? before)?.['instance_id'];
       return typeof id !== 'number' || this.runtime.isActive(id) || this.runtime.isBusy(id);
     };
+    if (this.isInUse && changes.some(({ table }) => SETTINGS_TABLES.includes(table))) this.gateway.driver.repairSoon();
     const ofKeys = changes.filter((change) => isOfKey(change) && isHere(change));
     const ofNetworks = this.isInUse && changes.some((change) => NETWORK_TABLES.test(change.table) && isHere(change));
     // An instance that starts later, or comes here, then causes a pass.
@@ -106,16 +108,16 @@ export class EgressReconciler implements AclEnforcer {
   }
 
   private async pass(): Promise<void> {
-    const attached = new Set((await this.keeper.gateway.guests()).map((guest) => guest.instanceKey));
+    const attached = new Set((await this.gateway.driver.guests()).map((guest) => guest.instanceKey));
     const wasInUse = this.isInUse;
     this.isInUse = attached.size > 0 || this.store.readNow(hasEgressLists);
-    if (!this.isInUse && !wasInUse) return this.keeper.closedPorts.set([]);
+    if (!this.isInUse && !wasInUse) return this.gateway.closedPorts.set([]);
     const concerned = this.store.readNow((view) => this.concerned(view, attached));
     // The first pass must not open a port that the previous daemon has closed.
     await this.closeUnlisted((id) => !wasInUse || this.runtime.isBusy(id) || this.warned.has(id));
-    await Promise.all([this.keeper.check(), ...concerned.map((instance) => this.reconcileOne(instance))]);
+    await Promise.all([this.gateway.apply(), ...concerned.map((instance) => this.reconcileOne(instance))]);
     await this.closeUnlisted((id) => this.warned.has(id));
-    await this.keeper.check();
+    await this.gateway.apply();
     this.failures.keepOnly(concerned.map(objectOf));
     for (const id of this.warned) if (!concerned.some((one) => one.id === id)) this.resolveWarning(id);
     if (this.warned.size > 0) this.passes.after(RETRY_MS);
@@ -123,12 +125,12 @@ export class EgressReconciler implements AclEnforcer {
 
   /** Blocks the NICs of these instances that need a list and have none yet. A failure must not keep the lists from the others. */
   private async closeUnlisted(isWaiting: (id: number) => boolean): Promise<void> {
-    const listed = new Set((await this.keeper.gateway.guests()).map(({ hostName }) => hostName));
+    const listed = new Set((await this.gateway.driver.guests()).map(({ hostName }) => hostName));
     const waiting = this.store.readNow((view) =>
       withEgressAmong(view, this.runtime.runningIds().filter(isWaiting)).flatMap((id) => findInstanceById(view, id) ?? []),
     );
     const ports = waiting.flatMap((instance) => this.portsOf(instance)).filter((port) => !listed.has(port));
-    await this.keeper.closedPorts.set(ports).catch((err: unknown) => {
+    await this.gateway.closedPorts.set(ports).catch((err: unknown) => {
       this.log.error({ err }, 'could not block or unblock the NICs that wait for an egress list');
       this.passes.after(RETRY_MS);
     });

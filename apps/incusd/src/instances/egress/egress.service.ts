@@ -11,7 +11,7 @@ import { StoreOf } from '../../core/store.port.js';
 import { devicesOfType } from '../core/device-selectors.js';
 import { resourcesOf } from '../core/instance-resources.js';
 import { EgressReconciler } from './egress.reconciler.js';
-import { GatewayKeeper } from './gateway-keeper.js';
+import { OwnGateway } from './own-gateway.js';
 import { RefusalRecords } from './refusal-records.js';
 
 /** So many of the longest names fit into one value of the history. */
@@ -21,7 +21,7 @@ const KEPT_MAX = 40;
 export class EgressService {
   constructor(
     @StoreOf private readonly store: Store,
-    @Inject(GatewayKeeper) private readonly keeper: GatewayKeeper,
+    @Inject(OwnGateway) private readonly gateway: OwnGateway,
     @Inject(EgressReconciler) private readonly reconciler: EgressReconciler,
     @Inject(RefusalRecords) private readonly refusals: RefusalRecords,
     @Inject(OperationsService) private readonly operations: OperationsService,
@@ -37,8 +37,8 @@ export class EgressService {
       limited: allowed !== undefined,
       allowed: allowed?.map(formatEgressRule) ?? [],
       beyond_project: beyond.map(formatEgressRule),
-      error: this.reconciler.problemOf(instance) || (allowed === undefined ? '' : this.keeper.problem),
-      dropped_packets: await this.keeper.gateway.droppedPackets(instanceKey(project, name)),
+      error: this.reconciler.problemOf(instance) || (allowed === undefined ? '' : this.gateway.problem),
+      dropped_packets: await this.gateway.driver.droppedPackets(instanceKey(project, name)),
       refused,
     };
   }

@@ -6,7 +6,7 @@ import { RoleHolder } from '../../../../../test/fixtures/role-holder.js';
 import { clock } from '../../core/clock.js';
 import { DrillSandboxes } from '../../protection/backups/restoring/drill-sandboxes.js';
 import { EgressReconciler } from './egress.reconciler.js';
-import { GatewayKeeper } from './gateway-keeper.js';
+import { OwnGateway } from './own-gateway.js';
 import { RefusalRecords } from './refusal-records.js';
 
 let slice: DaemonSlice;
@@ -32,7 +32,7 @@ afterAll(() => slice.dispose());
 test('a failure to unblock ports is retried, also when no list is left', async () => {
   const reconciler = slice.get(EgressReconciler);
   await reconciler.reconcile();
-  const set = jest.spyOn(slice.get(GatewayKeeper).closedPorts, 'set').mockRejectedValueOnce(new Error('nft failed'));
+  const set = jest.spyOn(slice.get(OwnGateway).closedPorts, 'set').mockRejectedValueOnce(new Error('nft failed'));
   const retried = new Promise((resolve) => set.mockImplementationOnce(async (ports) => resolve(ports)));
   const after = jest.spyOn(clock, 'after').mockImplementationOnce((_ms, ring) => setTimeout(ring));
   await reconciler.reconcile();

@@ -9,7 +9,7 @@ import type { GuestObserver } from '@incus/drivers/network/egress/egress-gateway
 import { clock } from '../../core/clock.js';
 import { Settings } from '../../core/config/settings.js';
 import { Log } from '../../core/log.js';
-import { GatewayKeeper } from './gateway-keeper.js';
+import { OwnGateway } from './own-gateway.js';
 
 const SAVED_MAX = 1_000;
 
@@ -18,17 +18,17 @@ const SAVED_MAX = 1_000;
 export class RefusalRecords implements GuestObserver {
   constructor(
     @Settings private readonly settings: Settings,
-    @Inject(GatewayKeeper) private readonly keeper: GatewayKeeper,
+    @Inject(OwnGateway) private readonly gateway: OwnGateway,
     @Log private readonly log: Log,
   ) {
-    keeper.gateway.observer = this;
+    gateway.driver.observer = this;
   }
 
   async of(instanceKey: string): Promise<EgressRefusal[]> {
-    const { gateway } = this.keeper;
-    const guests = await gateway.guestsOf(instanceKey);
+    const { driver } = this.gateway;
+    const guests = await driver.guestsOf(instanceKey);
     if (guests.length === 0) return this.saved(instanceKey);
-    return (await Promise.all(guests.map((guest) => gateway.refusals(guest, clock.nowMs())))).flat();
+    return (await Promise.all(guests.map((guest) => driver.refusals(guest, clock.nowMs())))).flat();
   }
 
   async beforeFirstNic(instanceKey: string): Promise<void> {
@@ -40,7 +40,7 @@ export class RefusalRecords implements GuestObserver {
   async beforeDetach(guest: EgressGuest): Promise<void> {
     const { instanceKey } = guest;
     try {
-      const refused = [...(await this.keeper.gateway.refusals(guest, clock.nowMs())), ...(await this.saved(instanceKey))];
+      const refused = [...(await this.gateway.driver.refusals(guest, clock.nowMs())), ...(await this.saved(instanceKey))];
       if (refused.length > 0) await ifPresent(writeRecord(this.fileOf(instanceKey), refused.slice(0, SAVED_MAX)));
     } catch (err) {
       this.log.warn({ err, instance: instanceKey }, 'could not save the egress refusals of an instance');

@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { type HostEvent, openHostMonitor } from '@incus/drivers/host/helpers/host-monitor.js';
 import { type AttachedRun, Helper, supervisor } from '@incus/drivers/host/helpers/supervisor.js';
 import { isProxyingLink } from '@incus/drivers/instance/nics/routed-addresses.js';
+import { egressGatewayOf } from '@incus/drivers/network/egress/egress-gateway.js';
 import { NFT_TABLE } from '@incus/drivers/network/firewall/nft-network.js';
 import { ownRules } from '@incus/drivers/network/firewall/own-rules.js';
 import { Settings } from '../../core/config/settings.js';
@@ -69,12 +70,14 @@ export class HostWatch {
   private async open(): Promise<AttachedRun> {
     const monitor = await openHostMonitor(this.settings.paths.sidecar, NFT_TABLE, (event) => this.hear(event));
     this.firewalls.rulesChanged();
+    this.hear({ kind: 'address' });
     this.suspect(...HOST_PARTS);
     return monitor;
   }
 
   private hear(event: HostEvent): void {
     if (event.kind === 'foreign' || event.kind === 'lost') this.firewalls.rulesChanged();
+    if (event.kind === 'address' || event.kind === 'lost') egressGatewayOf(this.settings.paths.run).repairSoon();
     if (event.kind === 'table') ownRules.doubtAll();
     if (event.kind === 'table' || (event.kind === 'rules' && ownRules.hasAny(event.names))) this.suspect('firewall');
     else if (event.kind === 'link' && this.networks.has(event.name)) this.suspect('networks', 'nics');

@@ -13,6 +13,8 @@ export type HostEvent =
   | { readonly kind: 'bridge'; readonly name: string }
   /** A transaction deleted these chains or sets, or rules in them. */
   | { readonly kind: 'rules'; readonly names: readonly string[] }
+  /** An IPv4 address was added or removed. */
+  | { readonly kind: 'address' }
   /** The rules of a different table have changed. */
   | { readonly kind: 'foreign' }
   /** `table`: the table was deleted. `lost`: the kernel has dropped events. */
@@ -27,7 +29,7 @@ export function monitorLines(hear: (event: HostEvent) => void): (line: string) =
     if (kind === 'remove') removed.add(name);
     else if (kind === 'add') removed.delete(name);
     else if (kind === 'link' || kind === 'carrier' || kind === 'bridge') hear({ kind, name });
-    else if (kind === 'table' || kind === 'lost' || kind === 'foreign') hear({ kind });
+    else if (kind === 'table' || kind === 'lost' || kind === 'foreign' || kind === 'address') hear({ kind });
     else if (kind === 'commit' && removed.size > 0) {
       hear({ kind: 'rules', names: [...removed] });
       removed.clear();

@@ -33,6 +33,8 @@ export class EgressGateway {
   failure: unknown;
   /** The daemon replaces it. */
   settings = (): GatewaySettings => ({ nameservers: [], ownSubnets: [], internal: [], ceilings: new Map() });
+  /** The daemon replaces it. It calls {@link repair} after a pause, and reports a failure. */
+  repairSoon = (): void => undefined;
   observer: GuestObserver | undefined;
   private readonly lock = new Locks<'gateway'>();
   private readonly proxy: GatewayProxy;
@@ -129,6 +131,7 @@ export class EgressGateway {
   private async serve(guests = this.recorded ?? []): Promise<void> {
     const results = await Promise.allSettled([this.proxy.apply(guests, this.settings()), this.resolver.process.ensure()]);
     this.failure = results.find((result) => result.status === 'rejected')?.reason;
+    if (this.failure !== undefined) this.repairSoon();
   }
 }
 
