@@ -15,10 +15,9 @@ import { ScriptServer } from './server.js';
 const SETUP_MS = 600_000;
 const REPEATED = scriptsOf('repeated');
 const DEPLOYMENTS = scriptsOf('deployments');
-/** `together` scripts run at once. Those with real drivers mostly wait, and change nothing outside their projects. */
 const KINDS = [
-  { drivers: 'fake', scripts: [...scriptsOf('commands'), ...scriptsOf('library'), ...REPEATED], earlier: REPEATED, together: 1 },
-  { drivers: 'real', scripts: [...scriptsOf('containers'), ...DEPLOYMENTS], earlier: DEPLOYMENTS, together: 4 },
+  { drivers: 'fake', scripts: [...scriptsOf('commands'), ...scriptsOf('library'), ...REPEATED], earlier: REPEATED },
+  { drivers: 'real', scripts: [...scriptsOf('containers'), ...DEPLOYMENTS], earlier: DEPLOYMENTS },
 ];
 
 let registry: OciRegistry;
@@ -61,17 +60,10 @@ test('each known difference names a script, and changes its output', () => {
 });
 
 describe.each(RELEASES)('from %s', (release) => {
-  describe.each(KINDS)('with $drivers drivers', ({ drivers, scripts, earlier, together }) => {
+  describe.each(KINDS)('with $drivers drivers', ({ drivers, scripts, earlier }) => {
     /** The release, and then one for each of the clients. */
     const servers: ScriptServer[] = [];
     const firstRuns: { script: Script; result: Result }[] = [];
-    const runs = new Map<Script, Promise<Result[]>>();
-
-    function resultsOf(script: Script): Promise<Result[]> {
-      const run = runs.get(script) ?? Promise.all(servers.map((server) => server.run(script, '2')));
-      runs.set(script, run);
-      return run;
-    }
 
     async function prepare(server: ScriptServer): Promise<void> {
       await server.prepare();
@@ -90,15 +82,12 @@ describe.each(RELEASES)('from %s', (release) => {
     }, SETUP_MS);
 
     afterAll(async () => {
-      await Promise.allSettled(runs.values());
       await Promise.all(servers.map((server) => server.dispose()));
     }, SETUP_MS);
 
     test.each(scripts)('$title', async (script) => {
       for (const { result } of firstRuns.filter((run) => run.script === script)) requireSuccess(result, 'before the upgrade');
-      // The test of each of them reports its failure.
-      void Promise.allSettled(scripts.slice(scripts.indexOf(script)).slice(0, together).map(resultsOf));
-      const [former, ...upgraded] = await resultsOf(script);
+      const [former, ...upgraded] = await Promise.all(servers.map((server) => server.run(script, '2')));
       if (former === undefined) throw new Error('No server runs');
       requireSuccess(former, `on release ${release}`);
       for (const [index, client] of CLIENTS.entries()) {

@@ -141,6 +141,7 @@ export const SUITES = [
   ),
 
   // The tests from here on spend part of their time waiting. The simulations only compute, so they come last and fill the gaps.
+  onHost('released-scripts', ['test/released-scripts/'], 'previous release', 'earlier release'),
   { ...onHost('system/containers', system('quickstart. lxc-driver.')), tier: 'test', needs: [...BUILT, 'types', 'restic'] },
   { name: 'system/operator', tier: 'test', tests: system('operator.'), needs: [...BUILT, 'restic'], usesHost: true },
   onHost('installed', ['test/installed/'], 'Debian hosts', 'packaged Node', 'released packages'),
@@ -153,7 +154,6 @@ export const SUITES = [
   onHost('confinement', ['test/confinement/']),
   // Its clients keep the cores busy, and they time out if other tests starve the daemons.
   { ...onHost('system/upgrade', system('cluster-upgrade-previous.'), 'previous release'), cores: 'all' },
-  { ...onHost('released-scripts', ['test/released-scripts/'], 'previous release', 'earlier release'), cores: 'all' },
   { ...onHost('system', ['test/system/'], 'packaged Node', 'previous release', 'S3 server'), environment: WITH_SCREENSHOTS },
   { name: 'simulation', tier: 'test', tests: ['test/simulation/'], needs: BUILT },
 
