@@ -80,12 +80,13 @@ export class TestRun {
       return groups.map((group) => ({ stage: suite.name, needs, run: () => this.#test(suite, group) }));
     };
     const preparing = this.preparations.map((step) => ({ ...step, stage: step.name, isUrgent: true, run: () => this.#prepare(step) }));
+    const fillers = suites.some(({ cores }) => cores === 'all') ? suites.filter(({ fillsWaits }) => fillsWaits) : [];
     /** @type {(cores: Suite['cores']) => Job[]} */
-    const jobsWith = (cores) => suites.filter((suite) => suite.cores === cores).flatMap(jobsOf);
+    const jobsWith = (cores) => suites.filter((suite) => suite.cores === cores && !fillers.includes(suite)).flatMap(jobsOf);
     await runInLanes([...preparing, ...jobsWith(undefined)], this.#stageEnded);
     await this.#repeatUnsteadyTests();
     await runInLanes(jobsWith('one'), this.#stageEnded, Math.min(availableParallelism(), MAX_GUESTS));
-    await runInLanes(jobsWith('all'), this.#stageEnded, 1);
+    await Promise.all([jobsWith('all'), fillers.flatMap(jobsOf)].map((jobs) => runInLanes(jobs, this.#stageEnded, 1)));
     // Not in `test:all`, where those suites take hours.
     if (this.#tier === 'ci') await this.#repeatUnsteadyTests();
   }

@@ -33,7 +33,7 @@ describe('suites', () => {
 
   test('bring the preparations they need, but no other checks or tests', () => {
     const choice: Choice = { tier: 'test', only: ['simulation'] };
-    expect(selected(choice)).toEqual(['simulation']);
+    expect(selected(choice)).toEqual(['simulation/machines', 'simulation']);
     expect(prepared(choice).map(({ name }) => name)).toEqual(['compilers', 'npm packages', 'container packages']);
   });
 

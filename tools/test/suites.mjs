@@ -25,6 +25,7 @@ export const TIERS = /** @type {const} */ (['check', 'test', 'ci', 'all']);
  * @property {boolean} [usesHost] It depends on the host's timing, so a failed file is repeated once. Other files are repeated only if Node crashed or hung.
  * @property {boolean} [needsRoot]
  * @property {'one' | 'all'} [cores] It keeps so many cores busy, so it runs after the suites that share them.
+ * @property {boolean} [fillsWaits] One thread that only computes. It runs beside the suites that take all cores, if there are any.
  * @property {boolean} [sharesProcesses] Its test files share a few processes instead of getting one each.
  * @property {() => string | undefined} [path] A directory to put at the front of PATH.
  * @property {Record<string, string>} [environment] Variables for its tests.
@@ -155,6 +156,7 @@ export const SUITES = [
   // Its clients keep the cores busy, and they time out if other tests starve the daemons.
   { ...onHost('system/upgrade', system('cluster-upgrade-previous.'), 'previous release'), cores: 'all' },
   { ...onHost('system', ['test/system/'], 'packaged Node', 'previous release', 'S3 server'), environment: WITH_SCREENSHOTS },
+  { name: 'simulation/machines', tier: 'test', tests: ['test/simulation/machines/machines.'], needs: BUILT, fillsWaits: true },
   { name: 'simulation', tier: 'test', tests: ['test/simulation/'], needs: BUILT },
 
   forRelease('acme', 'acme.', daemon('cluster/acme/'), drivers('acme/')),
