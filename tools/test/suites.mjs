@@ -17,7 +17,7 @@ export const TIERS = /** @type {const} */ (['check', 'test', 'ci', 'all']);
  * @property {string} name `--only a` also selects `a/b`.
  * @property {Tier} tier The first tier that runs it.
  * @property {string[]} needs Preparations, or checks that must end first.
- * @property {string[]} [wants] Preparations without which it skips some tests. They run from the tier `ci` on.
+ * @property {string[]} [wants] Preparations that it can do without, but waits for from the tier `ci` on.
  * @property {string[]} [tests] Its test files, except those of an earlier suite.
  * @property {boolean} [isVariant] It runs files of other suites under different conditions.
  * @property {string[]} [command] Runs instead of jest.
@@ -143,7 +143,13 @@ export const SUITES = [
 
   // The tests from here on spend part of their time waiting. The simulations only compute, so they come last and fill the gaps.
   onHost('released-scripts', ['test/released-scripts/'], 'previous release', 'earlier release'),
-  { ...onHost('system/containers', system('quickstart. lxc-driver.')), tier: 'test', needs: [...BUILT, 'types', 'restic'] },
+  {
+    ...onHost('system/containers', system('quickstart. lxc-driver.')),
+    tier: 'test',
+    needs: [...BUILT, 'types', 'restic'],
+    // AppArmor must not appear on the host while containers run.
+    wants: ['test packages'],
+  },
   { name: 'system/operator', tier: 'test', tests: system('operator.'), needs: [...BUILT, 'restic'], usesHost: true },
   onHost('installed', ['test/installed/'], 'Debian hosts', 'packaged Node', 'released packages'),
   {
