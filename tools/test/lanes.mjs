@@ -12,7 +12,7 @@ import { availableParallelism, cpus } from 'node:os';
 /** This many jobs always run. Most tests wait for a daemon, a disk or a container part of the time. */
 export const LANES = Math.min(availableParallelism() + 1, 8);
 /** While the cores are idle, further jobs start, up to this many in all. */
-const MAX_LANES = LANES + 2;
+const MAX_LANES = LANES + 4;
 const IDLE_SHARE = 0.1;
 const SAMPLE_MS = 3_000;
 
@@ -44,7 +44,8 @@ export async function runInLanes(jobs, stageEnded, lanesMax = MAX_LANES) {
     }
     if (running.size === 0) throw new Error('The remaining stages need each other');
     const ended = await firstOrTimeout([...running.values()]);
-    lanes = ended === undefined && hasIdleCores() ? running.size + 1 : LANES;
+    // While the cores are idle, a job that has ended is replaced at once.
+    lanes = hasIdleCores() ? Math.max(LANES, running.size + (ended === undefined ? 1 : 0)) : LANES;
     if (ended === undefined) continue;
     running.delete(ended);
     if (isOver(ended.stage)) stageEnded(ended.stage, (Date.now() - (starts.get(ended.stage) ?? 0)) / 1000);
