@@ -151,6 +151,7 @@ import { workflowKinds } from './workflow-kinds.js';
 import { StartOrder } from '../cluster/evacuation/start-order.js';
 import { BootOrder } from '../instances/startup/boot-order.js';
 import { SharedNetworkRestarts } from '../instances/lifecycle/shared-network-restarts.js';
+import { UpdateGates } from '../instances/ports/update-gates.js';
 
 /** For the rebalancer to undo a move that the stop has cancelled. */
 const CANCELLED_MOVE_MS = 20_000;
@@ -260,6 +261,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     { stop: () => recovery.stop() },
     { start: () => nest.get(ExportRecovery).run(exportKinds) },
     { start: () => exportSweeper.start(exportKinds), stop: () => exportSweeper.stop() },
+    nest.get(UpdateGates),
     nest.get(HealthMonitor),
     nest.get(BackendReporter),
     nest.get(ProxyReconciler),

@@ -226,6 +226,7 @@ import { LifetimeSweeper } from './lifetime/lifetime-sweeper.js';
 import { LifetimeController } from './lifetime/lifetime.controller.js';
 import { LifetimeService } from './lifetime/lifetime.service.js';
 import { GuestUpdates } from './guest/guest-updates.js';
+import { UpdateGates } from './ports/update-gates.js';
 
 @Module({
   imports: [DriversModule, OperationsModule, ImagesModule, StorageModule, NetworksModule, NetworkAclsModule],
@@ -313,6 +314,7 @@ import { GuestUpdates } from './guest/guest-updates.js';
     GuestEvents,
     HealthMonitor,
     BackendReporter,
+    UpdateGates,
     StartRetries,
     PolicyRestarts,
     UnhealthyRestarts,

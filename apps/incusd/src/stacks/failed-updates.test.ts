@@ -5,6 +5,7 @@ import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/global
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { ApplyPlan } from '@incus/api/server/apply.js';
 import type { Stack } from '@incus/api/server/stack.js';
+import { listGatedInstances } from '@incus/db/repositories/stacks/stack-gates.repository.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { testIf } from '../../../../test/fixtures/skip.js';
 import { until } from '../../../../test/fixtures/until.js';
@@ -158,10 +159,33 @@ test('a service that a changed one needs does not wait', async () => {
   expect(await notesOf({ db: { config: NEW }, worker: { config: NEW, depends_on: ['web'] } })).not.toContain('It stops');
 });
 
+test('the services in front of restored data are gated for the trial, and no longer after a failure or a success', async () => {
+  const gated = (): string[] => slice.store.readNow(listGatedInstances).map(({ instance }) => instance.name);
+  await deploy();
+  expect(await notesOf({ worker: { config: NEW } })).toContain('forwards of worker take no requests');
+  expect(await notesOf({ web: { config: { ...SERVICES.web.config, ...NEW } } })).not.toContain('take no requests');
+  let during: string[] = [];
+  fail('db', () => (during = gated()));
+  expect(await apply({ db: { config: NEW } })).toContain('The restored data lacks all later writes.');
+  expect([during, gated()]).toEqual([['db', 'web', 'worker'], []]);
+  expect([await apply({ db: { config: NEW } }), gated()]).toEqual(['', []]);
+});
+
+test('routes stay open if the trial needs them, and the plan says so', async () => {
+  await deploy();
+  const withWorker = (config: object, ofWeb: object = {}): Promise<string> =>
+    notesOf({ db: { config: NEW }, web: { config: { ...SERVICES.web.config, ...ofWeb } }, worker: { config, depends_on: ['web'] } });
+  const url = { 'environment.URL': 'https://shop.test/login' };
+  expect(await withWorker(url)).toContain('web: Its routes stay open');
+  expect(await withWorker({ 'healthcheck.command': 'wget https://shop.test' })).toContain('web: Its routes stay open');
+  expect(await withWorker(url, url)).not.toContain('stay open');
+});
+
 test('user.compose.rollback=keep keeps the data of a changed service, and other values are refused', async () => {
   await deploy();
   const choosing = (value: string) => ({ db: { config: { ...NEW, 'user.compose.rollback': value } } });
   expect(await apply(choosing('never'))).toContain('Invalid value "never" of user.compose.rollback: use restore or keep');
+  expect(await notesOf(choosing('keep'))).not.toContain('take no requests');
   fail('db');
   expect(await apply(choosing('keep'))).toContain('Kept with all writes');
   expect([data(), stopped()]).toEqual([['during', 'during'], ['db']]);
@@ -171,6 +195,7 @@ test('a server with apply.rewind_all stops all services, and restores all data',
   await slice.ok('PATCH', '/1.0', { config: { 'apply.rewind_all': 'true' } });
   await deploy();
   expect(await notesOf({ db: { config: NEW } })).not.toMatch(/It stops|keeps all writes/);
+  expect(await notesOf({ db: { config: NEW } })).toContain('Routes and ports stay open during the update');
   fail('worker');
   expect(await apply({ worker: { config: NEW } })).toContain('back as it was');
   expect([data(), stopped()]).toEqual([

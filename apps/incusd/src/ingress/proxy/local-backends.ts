@@ -142,6 +142,7 @@ export class LocalBackends {
     if (port === undefined) return 'stopped';
     if (this.stopping.has(record.instanceId) || this.stopping.has(port.ownerId)) return 'stopping';
     const state = servingState(this.runtime, this.health, record.instanceId, record.state === 'online');
+    if (state === 'online' && this.runtime.withClosedRoutes.has(record.instanceId)) return 'starting';
     return state === 'online' ? port.state : state;
   }
 

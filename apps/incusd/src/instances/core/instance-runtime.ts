@@ -110,6 +110,10 @@ export class InstanceRuntime {
   leaseRenewed: (signal: AbortSignal) => Promise<void> = async () => undefined;
   /** Runs a planned stop after the routes of the instance have stopped sending it requests. */
   whileDrained = (_id: number, stop: () => Promise<void>): Promise<void> => stop();
+  /** Waits until the ports of an instance that starts on trial are closed. It never rejects. */
+  untilGated: (id: number) => Promise<void> = async () => undefined;
+  /** Routes send these no requests until the verdict of their stack's update. */
+  withClosedRoutes: ReadonlySet<number> = new Set();
   /** Set when the host is about to go down and its instances are being stopped. No instance starts from then on. */
   isHostStopping = false;
   /** Changed only while holding the instance's lock. */

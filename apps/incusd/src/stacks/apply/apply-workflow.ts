@@ -5,6 +5,7 @@ import { type ApplyChange, type ApplyObject, type ApplyPlan, type ApplyRunPost, 
 import type { Checkpoint } from '@incus/db/repositories/stacks/stacks.repository.js';
 import { findVolumeById } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { Store } from '@incus/db/store/store.js';
+import { APPLY_WORKFLOW } from '@incus/db/repositories/stacks/stack-gates.repository.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { StoreOf } from '../../core/store.port.js';
 import { objectUrl } from '../../projects/stacks/object-names.js';
@@ -71,7 +72,7 @@ export class ApplyWorkflow {
     @Inject(StackUpdates) private readonly updates: StackUpdates,
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {
-    this.kind = workflows.define<UpdateState, ApplyRequest>('apply', ROLLBACK_ADVICE, [
+    this.kind = workflows.define<UpdateState, ApplyRequest>(APPLY_WORKFLOW, ROLLBACK_ADVICE, [
       {
         name: 'plan',
         isPreparation: true,

@@ -47,6 +47,13 @@ export interface KeptData {
   readonly sources: readonly string[];
 }
 
+/** The instances that take no requests from outside their stack until the verdict of an update (decision 138). */
+export interface Gate {
+  readonly names: readonly string[];
+  /** Those of them whose routes the trial needs. */
+  readonly withOpenRoutes: readonly string[];
+}
+
 /** The state of a stack before an update. */
 export interface Checkpoint {
   /** Each of `volumes` and `changed` has a snapshot of this name. */
@@ -75,6 +82,8 @@ export interface Checkpoint {
   readonly unproven?: readonly string[];
   /** What the rollback of a failed or interrupted update does not restore. Absent: it stops all services, and restores everything. */
   readonly keeps?: KeptData | undefined;
+  /** It counts only while the workflow of this update exists: see `listGatedInstances`. */
+  readonly gate?: Gate | undefined;
   /** The services and the files of the stack are back already. */
   readonly isDataOnly?: true;
   /** Of the stack's files. */

@@ -25,6 +25,8 @@ function select(view: View, where: string, ...values: readonly (string | number)
 
 export const listWorkflows = (view: View): WorkflowRecord[] => [...select(view, 'TRUE'), ...listLegacyLocks(view)];
 
+export const listWorkflowsOfKind = (view: View, kind: string): WorkflowRecord[] => select(view, 'w.kind = ?', kind);
+
 export function findWorkflowOf(view: View, object: HeldObject): WorkflowRecord | undefined {
   const holds = "EXISTS (SELECT 1 FROM json_each(w.objects) WHERE value ->> 'type' = ? AND value ->> 'id' = ?)";
   const [found] = select(view, holds, object.type, object.id);

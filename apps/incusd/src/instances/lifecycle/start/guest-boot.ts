@@ -47,6 +47,7 @@ export class GuestBoot {
     // During an update, a snapshot would pair the new files with the old row.
     if (arrive === undefined && !this.runtime.trials.has(instance.id)) await this.snapshots.beforeStart(caller, instance, signal);
     if (!isStateful) await this.memory.drop(instance, spec);
+    await this.runtime.untilGated(instance.id);
     const started =
       arrive?.(spec) ??
       (isStateful ? this.memory.start(instance, spec, signal) : driver.start(await this.withHardware(instance, spec), signal));

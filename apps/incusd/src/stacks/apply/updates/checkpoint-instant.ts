@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { ApplyName, ApplyObject, ApplyPlan } from '@incus/api/server/apply.js';
-import type { Checkpoint } from '@incus/db/repositories/stacks/stacks.repository.js';
+import type { Checkpoint, Gate } from '@incus/db/repositories/stacks/stacks.repository.js';
 import { latestRevisionOf } from '@incus/db/repositories/stacks/stack-revisions.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../../../core/clock.js';
@@ -40,6 +40,8 @@ export interface Capture {
   readonly stopped: readonly Observed[];
   /** See `RollbackChoice.waiting`. */
   readonly waiting: readonly Observed[];
+  /** See `RollbackChoice.gate`. */
+  readonly gate: Gate | undefined;
   /** They save their data only when they stop, or restart with one that does. */
   readonly restarted: readonly Observed[];
   /** They are frozen if they still run. */
@@ -56,6 +58,7 @@ export class CheckpointInstant {
     record: (_, held, { checkpoint }) => storeIncomplete(held, checkpoint),
     draft: (run, held, { checkpoint }) => this.draft(run, held, checkpoint),
     stop: (run, _, { stopped }) => stopAll(run, stopped),
+    'close-gate': (_, held, capture) => closeGate(held, capture),
     'snapshot-roots': (run, _, { checkpoint }) => forAll(checkpoint.changed, (one) => takeSnapshot(run, one, checkpoint.snapshot)),
     'stop-stores': (run, _, { restarted }) => stopAll(run, restarted),
     freeze: (run, held, capture) => this.freeze(run, held, capture),
@@ -85,7 +88,7 @@ export class CheckpointInstant {
     const restarted = withFollowers(stores, others.filter(isRunning));
     const checkpoint = { ...located, stopped: [...(located.stopped ?? []), ...namesOf([...stopped, ...restarted])] };
     const working = namesOf(services.filter((one) => isUp(one) && isRunning(one) && one.state.x_health?.status !== 'unhealthy'));
-    return { checkpoint, working, stopped, waiting, restarted, writers };
+    return { checkpoint, working, stopped, waiting, gate: scope.gate, restarted, writers };
   }
 
   private outline(run: Run, held: HeldStack, { scope, plan, objects, before, stopped }: Update, services: readonly Observed[]): Checkpoint {
@@ -147,6 +150,13 @@ const namesOf = (services: readonly Service[]): string[] => services.map(({ obje
 
 async function stopAll(run: Run, services: readonly Service[]): Promise<void> {
   for (const { object, instance } of services.toReversed()) await run.steps.take(stopStep(object, instance));
+}
+
+/** After the stops, which let open requests end. */
+async function closeGate(held: HeldStack, capture: Capture): Promise<void> {
+  if (capture.gate === undefined) return;
+  capture.checkpoint = { ...capture.checkpoint, gate: capture.gate };
+  await storeIncomplete(held, capture.checkpoint);
 }
 
 /** One by one, because each takes the locks of its writers. */

@@ -2,13 +2,14 @@
 import type { ApplyChange, ApplyObject, ApplyPlan } from '@incus/api/server/apply.js';
 import { rollbackChoiceOf } from '@incus/api/server/stack-rollback-key.js';
 import { ROUTES_KEY } from '@incus/api/ingress/route-config.js';
-import type { KeptData } from '@incus/db/repositories/stacks/stacks.repository.js';
+import type { Gate, KeptData } from '@incus/db/repositories/stacks/stacks.repository.js';
 import { devicesOfType } from '../../../instances/core/device-selectors.js';
 import { isMeantToRun } from '../../../instances/core/meant-to-run.js';
 import { isWithin, overlap } from '../../../projects/stacks/host-mounts.js';
 import type { Service } from '../../../projects/stacks/stack-services.js';
 import { withDependencies, withDependents } from './dependencies.js';
 import { isStoppedBy } from './stopped-services.js';
+import { gateOf } from './gate-choice.js';
 
 /** The volumes of a checkpoint by ID, and its host paths as their disks name them. */
 type Data = KeptData;
@@ -28,9 +29,11 @@ export interface RollbackChoice {
   readonly keeps: KeptData | undefined;
   /** The names of the unchanged services that stay stopped until the changed ones work. */
   readonly waiting: readonly string[];
+  /** The services through which clients could write restored data. Undefined if there is none. */
+  readonly gate: Gate | undefined;
 }
 
-export const RESTORES_ALL: RollbackChoice = { keeps: undefined, waiting: [] };
+export const RESTORES_ALL: RollbackChoice = { keeps: undefined, waiting: [], gate: undefined };
 
 /** These follow from the other services. */
 const NO_VERSION = ['state', 'config.oci.dns.names', 'config.oci.dns.resolver'];
@@ -83,7 +86,8 @@ export function chooseRollback(update: Update): RollbackChoice {
   };
   const shielded = rewindsAll ? unguardedOf(restoring) : restored;
   const writers = names.filter((name) => hasSome(dataOf(name), shielded));
-  return { keeps, waiting: waitingServices(update, graph, { writers, keeping }) };
+  const gated = withDependents(graph, writers).filter((name) => !keeping.includes(name));
+  return { keeps, waiting: waitingServices(update, graph, { writers, keeping }), gate: gateOf(gated, services, wanted) };
 }
 
 const namesOf = (changes: readonly ApplyChange[]): string[] => changes.map(({ name }) => name);

@@ -50,7 +50,7 @@ export function rollbackReport(stack: StackRecord, checkpoint: Checkpoint, outco
     );
   if (rescues.length > 0)
     sentences.push(
-      `The restored data lacks all later writes, also confirmed ones. What was written since is in ${rescues.join(' and in ')}.`,
+      `The restored data lacks all later writes${checkpoint.gate === undefined ? ', also confirmed ones' : ''}. What was written since is in ${rescues.join(' and in ')}.`,
     );
   return sentences.join(' ');
 }

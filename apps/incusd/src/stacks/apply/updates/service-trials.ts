@@ -22,7 +22,7 @@ export async function awaitServices(run: Run, plan: ApplyPlan, objects: readonly
   });
 }
 
-/** Their trial ends as soon as they are healthy, because from then on their routes take requests. */
+/** Their trial ends as soon as they are healthy, because clients wait for the verdict. */
 export async function startWaiting(run: Run, { waiting, working }: Capture): Promise<void> {
   for (const { object } of waiting)
     for (const step of startSteps({ ...object, depends_on: object.depends_on.filter((name) => working.includes(name)) }))

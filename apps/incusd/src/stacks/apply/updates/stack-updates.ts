@@ -78,7 +78,7 @@ export class StackUpdates {
     if (open === undefined && (!isOutdated || (last ?? rest) === undefined)) return;
     const kept = isOutdated ? undefined : open;
     // A rollback on request restores all data.
-    await held.update({ checkpoints: { last: kept && { ...kept, keeps: undefined } } });
+    await held.update({ checkpoints: { last: kept && { ...kept, keeps: undefined, gate: undefined } } });
     for (const one of [open, last, rest]) if (one !== undefined && one !== kept) await this.tasks.discard(run, held, one);
   }
 
