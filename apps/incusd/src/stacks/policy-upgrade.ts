@@ -17,7 +17,7 @@ import { Loop } from '../core/loop.js';
 import { StoreOf } from '../core/store.port.js';
 import { adopt, adoptableKeys, decidingServices } from '../projects/stacks/policy-adoption.js';
 import { strongestPolicy, turnsOn } from '../projects/stacks/strongest-policy.js';
-import { staysWithMember } from '../protection/replication/core/replication-status.js';
+import { staysWithMember } from '../instances/core/stays-with-member.js';
 import { keysText } from '../protection/setup/changes.js';
 
 const STACKS_AT_ONCE = 20;

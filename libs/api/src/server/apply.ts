@@ -209,3 +209,6 @@ export interface ApplyPlan {
 /** For people: `instance web`, `volume fast/data in project shop`. */
 export const applyTitle = ({ kind, name, project, pool }: ApplyName): string =>
   `${kind} ${pool === '' ? '' : `${pool}/`}${name}${project === '' || project === 'default' ? '' : ` in project ${project}`}`;
+
+/** The link of the object that a mark in {@link APPLY_KEYS} describes. */
+export const urlOfMark = (mark = ''): string => mark.slice(mark.lastIndexOf(' ') + 1);

@@ -374,6 +374,8 @@ export const NEWER_FEATURES = {
   policyRewinds: 26,
   // A member of release 0.4.0 cannot fence itself.
   stalledPoolFailover: 26,
+  // Release 0.4.0 cannot move a group that has root disks in a shared pool.
+  sharedGroupMoves: 26,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

@@ -9,6 +9,7 @@ import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import type { Caller } from '../../core/access/caller.js';
 import { effect } from '../../core/changes/participant.js';
+import { staysWithMember } from './stays-with-member.js';
 
 interface Rule {
   /** These families stay even if the instance has none of their keys. */
@@ -35,12 +36,10 @@ const EVACUATE_KEY = 'cluster.evacuate';
 const expandedOf = (instance: InstanceRecord, config: ConfigMap): ConfigMap =>
   expand({ config, devices: {} }, inheritedBy(instance)).config;
 
-const staysWithMember = (config: ConfigMap): boolean => config[EVACUATE_KEY]?.endsWith('stop') === true;
-
 /** `cluster.evacuate` is content, as in Incus. But an earlier `stop` would turn the failover of a replicated instance off. */
 function wouldEndFailover(instance: InstanceRecord, earlier: ConfigMap): boolean {
-  const present = instance.expandedConfig;
-  return Boolean(present[REPLICATION_MEMBERS]) && !staysWithMember(present) && staysWithMember(expandedOf(instance, earlier));
+  const failsOver = Boolean(instance.expandedConfig[REPLICATION_MEMBERS]) && !staysWithMember(instance);
+  return failsOver && staysWithMember({ expandedConfig: expandedOf(instance, earlier) });
 }
 
 /** `earlier` with the present keys of each family that the instance has now, also from a profile or its stack. */

@@ -2,7 +2,7 @@
  * Earlier releases protect a stack by keys on its services. Those keys stay, and the stack adopts what they mean for all of it, so
  * that it outlasts these instances and reaches new ones (decision 133).
  */
-import { APPLY_KEYS } from '@incus/api/server/apply.js';
+import { APPLY_KEYS, urlOfMark } from '@incus/api/server/apply.js';
 import { familyOf, POLICY_FAMILIES, type PolicyFamily, STACK_POLICY } from '@incus/api/server/stack-policy.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { expand, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
@@ -10,7 +10,6 @@ import { patchPolicy, policyRowsOf, stackIdOfService, storesPolicy } from '@incu
 import { findStackById } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { CommitCheck, Tx, View } from '@incus/db/store/store.types.js';
 import { withoutEmpty } from './differences.js';
-import { urlOfMark } from './stack-marks.js';
 import { servicesOf } from './stack-services.js';
 import { strongestPolicy, turnsOn } from './strongest-policy.js';
 
@@ -28,7 +27,7 @@ export function decidingServices(view: View, stackId: number): InstanceRecord[] 
   const described = Object.keys(findStackById(view, stackId)?.written ?? {});
   // A stack of release 0.2.0 has no such record.
   const isDescribed = ({ config }: InstanceRecord): boolean =>
-    described.length === 0 || described.includes(urlOfMark(config[APPLY_KEYS.set] ?? ''));
+    described.length === 0 || described.includes(urlOfMark(config[APPLY_KEYS.set]));
   return instancesOfStack(view, stackId).filter(isDescribed);
 }
 
@@ -76,7 +75,8 @@ export const STACKS_ADOPT_POLICY: CommitCheck = {
     for (const instanceId of new Set(edits.map((edit) => edit.instanceId))) {
       const stackId = stackIdOfService(tx, instanceId);
       if (stackId === undefined || stackIdOfService(before, instanceId) !== stackId) continue;
-      const service = decidingServices(tx, stackId).find(({ id }) => id === instanceId);
+      const services = decidingServices(tx, stackId);
+      const service = services.find(({ id }) => id === instanceId);
       if (service === undefined) continue;
       const config = adoptableKeys(service);
       const own = edits.filter((edit) => edit.instanceId === instanceId);
@@ -84,13 +84,21 @@ export const STACKS_ADOPT_POLICY: CommitCheck = {
       const replaced = Object.fromEntries(own.toReversed().map(({ key, was }) => [key, String(was ?? '')]));
       const former = adoptableKeys({ ...service, config: withoutEmpty({ ...service.config, ...replaced }) });
       for (const family of new Set(own.map((edit) => edit.family)))
-        followServices(tx, stackId, family, { isTurnedOff: turnsOn(family, former) && !turnsOn(family, config) });
+        followServices(tx, stackId, family, {
+          services: services.map(adoptableKeys),
+          isTurnedOff: turnsOn(family, former) && !turnsOn(family, config),
+        });
     }
   },
 };
 
-function followServices(tx: Tx, stackId: number, family: PolicyFamily, { isTurnedOff }: { readonly isTurnedOff: boolean }): void {
-  const services = decidingServices(tx, stackId).map(adoptableKeys);
+interface Edit {
+  /** The keys of each service after it. */
+  readonly services: readonly ConfigMap[];
+  readonly isTurnedOff: boolean;
+}
+
+function followServices(tx: Tx, stackId: number, family: PolicyFamily, { services, isTurnedOff }: Edit): void {
   if (isTurnedOff || !hasFamily(tx, stackId, family)) return adopt(tx, stackId, family, sharedPolicy(family, services));
   // Services that were added since have no keys of their own, and those that had them may be gone.
   if (services.some((config) => turnsOn(family, config))) adopt(tx, stackId, family, strongestPolicy(family, services));

@@ -1,8 +1,7 @@
 /** Which sets describe an object. The first one has created it; it is pruned only when no set is left. */
-import { APPLY_KEYS, type ApplyStep } from '@incus/api/server/apply.js';
+import { APPLY_KEYS, type ApplyStep, urlOfMark } from '@incus/api/server/apply.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 
-export const urlOfMark = (mark: string): string => mark.slice(mark.lastIndexOf(' ') + 1);
 const pathOf = (mark: string): string => urlOfMark(mark).split('?')[0] ?? '';
 
 /** `PROJECT/SET` */

@@ -4,13 +4,14 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import type { View } from '@incus/db/store/store.types.js';
 import { hasCarriers } from '@incus/db/repositories/replication/replicas.repository.js';
 import { canHaveCarrier, hasLocalRoot } from '@incus/db/repositories/replication/shared-volumes.js';
-import { storesPolicy } from '@incus/db/repositories/stacks/stack-policy.repository.js';
+import { schemaVersion } from '@incus/db/migrations/migrate.js';
 import { labelledOf } from '@incus/scheduler/layout.js';
 import { type Caller, link } from '../../core/access/caller.js';
 import { isUnlimited } from '../../core/access/authorizer.js';
 import { type Mount, mountsOf, workloadOf } from './workloads.js';
 import { demandRequest } from './request-rights.js';
 import { stackNameOf } from './stack-services.js';
+import { NEWER_FEATURES } from '../../core/member/newer-features.js';
 
 const volumeTies = (view: View, mounts: readonly Mount[]): string[] =>
   mounts.flatMap(({ volume }) => (volume !== undefined && canHaveCarrier(view, volume) ? `volume/${volume.id}` : []));
@@ -41,10 +42,11 @@ export const volumeGroupOf = (view: View, first: InstanceRecord): InstanceRecord
 export const groupOf = (view: View, first: InstanceRecord): InstanceRecord[] =>
   connected(view, first, (instance) => [...volumeTies(view, mountsOf(view, instance)), ...stackTies(view, instance)]);
 
-/** Those that one transaction moves. Until schema 26, a root volume on a shared pool is handed over by itself. */
+/** Those that one transaction moves. Release 0.4.0 hands a root volume on a shared pool over by itself. */
 export function moveGroupOf(view: View, instance: InstanceRecord): InstanceRecord[] {
   const group = groupOf(view, instance);
-  return storesPolicy(view) || group.every((one) => hasLocalRoot(view, one)) ? group : [instance];
+  const movesAsOne = group.every((one) => hasLocalRoot(view, one)) || schemaVersion(view) >= NEWER_FEATURES.sharedGroupMoves;
+  return movesAsOne ? group : [instance];
 }
 
 /** Puts each item into one group. @param idsWith The IDs of an item's group, in their order. */

@@ -14,7 +14,7 @@ import { isHostDataDisk } from '@incus/api/server/stack.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { groupOf, idsOf, moveGroupOf } from '../../projects/stacks/workload-groups.js';
 import { mountsOf } from '../../projects/stacks/workloads.js';
-import { staysWithMember } from '../replication/core/replication-status.js';
+import { staysWithMember } from '../../instances/core/stays-with-member.js';
 import { isMeantToRun } from '../../instances/core/meant-to-run.js';
 import { holdersOf } from './copy-holders.js';
 import { hasLocalRoot } from '@incus/db/repositories/replication/shared-volumes.js';

@@ -23,7 +23,7 @@ import { layoutFor } from '../../instances/core/placement-rules.js';
 import { StoreOf } from '../../core/store.port.js';
 import { TargetObstacles } from '../healing/target-obstacles.js';
 import { idsOf, volumeGroupOf } from '../../projects/stacks/workload-groups.js';
-import { staysWithMember } from '../replication/core/replication-status.js';
+import { staysWithMember } from '../../instances/core/stays-with-member.js';
 
 export interface Places {
   /** The value of `replication.members`. */

@@ -18,7 +18,7 @@ import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { type Caller, link } from '../../core/access/caller.js';
 import { clock } from '../../core/clock.js';
 import { mayLeaveMember } from '../../cluster/evacuation/movable-instances.js';
-import { describeReplication, staysWithMember } from '../replication/core/replication-status.js';
+import { describeReplication } from '../replication/core/replication-status.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../core/store.port.js';
 import { groupOf } from '../../projects/stacks/workload-groups.js';
@@ -28,6 +28,7 @@ import { instancesOfStack } from '../../projects/stacks/policy-adoption.js';
 import { stackNameOf } from '../../projects/stacks/stack-services.js';
 import { CopyPlaces } from './copy-places.js';
 import { IntervalChoice } from './interval-choice.js';
+import { staysWithMember } from '../../instances/core/stays-with-member.js';
 
 const namesOf = (nodes: readonly NodeRecord[]): string => nodes.map(({ name }) => quote(name)).join(', ');
 

@@ -31,7 +31,7 @@ import { objectsOfStacks } from '../../projects/stacks/stack-objects.js';
 import { protectedWith } from './copy-places.js';
 import { groupOf } from '../../projects/stacks/workload-groups.js';
 import { hasLocalRoot } from '@incus/db/repositories/replication/shared-volumes.js';
-import { staysWithMember } from '../replication/core/replication-status.js';
+import { staysWithMember } from '../../instances/core/stays-with-member.js';
 
 const LIST_MAX = 100;
 const NO_CLUSTER = 'This server is not in a cluster. A failover needs two servers and a third member';

@@ -2,7 +2,7 @@
 import { GENERATION_KEY } from '@incus/api/instances/generation.js';
 import { IMAGE_CONFIG_KEY, parseImageConfig } from '@incus/api/instances/oci-config.js';
 import { imageNameOf, rootDiskKeysOf, withRootDiskKeys } from '@incus/api/server/root-disk-keys.js';
-import { APPLY_KEYS } from '@incus/api/server/apply.js';
+import { APPLY_KEYS, urlOfMark } from '@incus/api/server/apply.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../../store/store.js';
 import { parseConfig, replaceConfig } from '../core/config-rows.js';
@@ -63,7 +63,7 @@ function chosenKeys(config: ConfigMap): string[] {
 /** The lost update has removed these keys. The next apply removes them again only if the stack owns them. */
 function giveReturnedKeysToStack(tx: Tx, { id, config }: InstanceRecord, keys: ConfigMap): void {
   const stack = findStackById(tx, stackIdOfService(tx, id) ?? 0);
-  const url = config[APPLY_KEYS.set]?.split(' ').at(-1) ?? '';
+  const url = urlOfMark(config[APPLY_KEYS.set]);
   const written = stack?.written[url];
   if (stack === undefined || written === undefined) return;
   const known = new Set([...chosenKeys(config), ...written.config]);

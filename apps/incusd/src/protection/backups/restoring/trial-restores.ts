@@ -6,7 +6,7 @@ import { findInstance, getInstance } from '@incus/db/repositories/instances/inst
 import type { Store } from '@incus/db/store/store.js';
 import { failedBy } from '@incus/drivers/restic/restic-complaints.js';
 import { volumeDisks } from '@incus/db/repositories/admission/disk-volumes.js';
-import { APPLY_KEYS } from '@incus/api/server/apply.js';
+import { APPLY_KEYS, urlOfMark } from '@incus/api/server/apply.js';
 import { type Caller, daemonIn } from '../../../core/access/caller.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { BackupCatalog, type FoundBackup } from '../core/backup-catalog.js';
@@ -124,7 +124,7 @@ export class TrialRestores {
       await this.restores.createInstance(caller, service, { name, pool }, work, { trial, restored });
       const instance = await this.store.read((view) => getInstance(view, caller.project, name));
       const hasData = volumeDisks(instance.devices).some(([, disk]) => !isTrue(disk['readonly']));
-      const runsOnce = written[instance.config[APPLY_KEYS.set]?.split(' ').at(-1) ?? '']?.runsOnce === true;
+      const runsOnce = written[urlOfMark(instance.config[APPLY_KEYS.set])]?.runsOnce === true;
       copies.push({ instance, original, runsOnce, isDecisive: hasData || backup.id === found.backup.id });
     }
     const hasRun = ({ original }: TrialCopy): boolean => original.config.container.config['volatile.last_state.power'] === 'RUNNING';

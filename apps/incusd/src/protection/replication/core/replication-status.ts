@@ -18,12 +18,10 @@ import { isFromFuture } from '@incus/base/clock.js';
 import { clock } from '../../../core/clock.js';
 import { SlicedRead } from '../../../core/sliced-read.js';
 import { lostSeconds } from './failover-message.js';
+import { staysWithMember } from '../../../instances/core/stays-with-member.js';
 
 /** One update may fail or be slow. */
 const overdueAfterMs = (intervalMs: number): number => 2 * intervalMs + 60_000;
-
-/** With these values of `cluster.evacuate`, an instance leaves its member only on request. */
-export const staysWithMember = ({ expandedConfig }: InstanceRecord): boolean => /stop$/.test(expandedConfig['cluster.evacuate'] ?? '');
 
 export const isListed = ({ members, copies }: InstanceReplication): boolean => members !== '' || copies.length > 0;
 
