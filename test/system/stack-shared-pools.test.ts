@@ -73,6 +73,17 @@ test.each([
   ok('stack move shop --target m2');
 });
 
+test('one service moves away from its stack only on an upgraded server, and is independent then', () => {
+  apply({ db: { root: 'local' }, web: { root: 'local' } });
+  ok('stop shop-web --force');
+  expect(refusal('move shop-web --target m3')).toContain('cannot be placed on member "m3"');
+  ok('config set apply.separate_services=true');
+  ok('move shop-web --target m3');
+  ok('config unset apply.separate_services');
+  expect(places()).toEqual(['RUNNING,m2', 'STOPPED,m3']);
+  ok('move shop-web --target m1');
+});
+
 test('a local volume of a service on the shared pool keeps the whole stack on its member, and each command says so', async () => {
   apply(TIED);
   expect(refusal('stack move shop --target m3')).toMatch(/Nothing was changed.*Volume "data" is in the local pool "local"/);

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { servicePlacement } from '@incus/api/instances/service-placement.js';
+import { ownLabel, servicePlacement } from '@incus/api/instances/service-placement.js';
 import { pinOf, STACK_SET_PREFIX } from '@incus/api/server/stack.js';
 import { keysOfFamily, POLICY_FAMILIES, type PolicyFamily } from '@incus/api/server/stack-policy.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -87,7 +87,7 @@ function upgrade(tx: Tx, stackId: number, seen: { readonly at: string; readonly 
 /** Its owner has spread it, which the label that services now derive would forbid. */
 function keepSpread(tx: Tx, services: readonly InstanceRecord[]): void {
   for (const { id, project, name, expandedConfig } of services)
-    if (servicePlacement(project, name, expandedConfig) !== undefined) patchInstanceConfig(tx, id, { 'placement.label': `service-${id}` });
+    if (servicePlacement(project, name, expandedConfig) !== undefined) patchInstanceConfig(tx, id, ownLabel(id));
 }
 
 /** A replicated service that could not start on the other member would keep the whole stack from failing over. */

@@ -8,10 +8,12 @@ import type { Stack } from '@incus/api/server/stack.js';
 import type { Warning } from '@incus/api/server/warning.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { putOwnContent, readServerContent } from '@incus/db/transfer/member-content.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { RoleHolder } from '../../../../test/fixtures/role-holder.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { PolicyUpgrade } from './policy-upgrade.js';
+import { wantsAutostart } from '../instances/core/starts-at-boot.js';
 
 const STACK = '/1.0/x-stacks/shop';
 const DAILY = { 'backups.repository': 'offsite', 'backups.schedule': '@daily' };
@@ -154,6 +156,30 @@ test('the edit of one service says that it ends the backups of the others', asyn
   await apply('db', 'web');
   expect(await warningOf(DAILY)).toBe('');
   expect(await warningOf({ 'backups.schedule': '' })).toContain('also changes backups.repository, backups.schedule of its other services');
+});
+
+const separate = (value: string): Promise<unknown> => slice.ok('PATCH', '/1.0', { config: { 'apply.separate_services': value } });
+
+test('the operator of one service cannot end the backups of the others, except on an upgraded server', async () => {
+  await apply('db', 'web');
+  await setOn('db', DAILY);
+  const operator = await RoleHolder.withRoles(slice, 'of-db', { role: 'operator', type: 'instance', name: 'db' });
+  const edit = (config: ConfigMap): Promise<string> => operator.errorOf('PATCH', '/1.0/instances/db', { config });
+  expect(await edit({ 'backups.schedule': '' })).toContain('you must be allowed to edit all its services');
+  expect([await edit({ 'user.note': 'new' }), await policy()]).toEqual(['', DAILY]);
+  await separate('true');
+  expect(await edit({ 'backups.schedule': '' }).finally(() => separate(''))).toBe('');
+});
+
+test('on an upgraded server, boot.autostart=false keeps a replicated service stopped', async () => {
+  await apply('db');
+  const keys = { 'boot.autostart': 'false', 'replication.members': 'two', 'user.compose.service': 'db', 'volatile.last_state.power': 'RUNNING' };
+  const starts = (): boolean =>
+    slice.store.readNow((view) => wantsAutostart(view, { ...getInstance(view, 'default', 'db'), expandedConfig: keys }));
+  await separate('true');
+  const upgraded = starts();
+  await separate('');
+  expect([upgraded, starts()]).toEqual([false, true]);
 });
 
 test('a viewer cannot unset the keys of a stack of which only a network is left', async () => {

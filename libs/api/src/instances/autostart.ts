@@ -10,9 +10,10 @@ export function autostartSetting(config: Readonly<ConfigMap>): boolean | undefin
   return setting === '' || setting === LAST_STATE ? undefined : isTrue(setting);
 }
 
-/** A failover would start a replicated service that ran, whatever its `restart` says. So a short outage of its server does too. */
-export function startsWithServer(config: Readonly<ConfigMap>): boolean {
-  const hasRun = config['volatile.last_state.power'] === 'RUNNING';
-  const isProtectedService = Boolean(config['user.compose.service']) && Boolean(config['replication.members']);
-  return (hasRun && isProtectedService) || (autostartSetting(config) ?? hasRun);
-}
+const hasRun = (config: Readonly<ConfigMap>): boolean => config['volatile.last_state.power'] === 'RUNNING';
+
+export const startsWithServer = (config: Readonly<ConfigMap>): boolean => autostartSetting(config) ?? hasRun(config);
+
+/** A failover would start such a service, whatever its `restart` says. */
+export const isReplicatedServiceThatRan = (config: Readonly<ConfigMap>): boolean =>
+  hasRun(config) && Boolean(config['user.compose.service']) && Boolean(config['replication.members']);

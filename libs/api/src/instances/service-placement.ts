@@ -29,3 +29,6 @@ export function servicePlacement(project: string, name: string, config: Config):
 /** How the marks of the services that get this label begin. */
 export const marksWithLabel = (project: string, label: string): string =>
   `${project}/compose.${label}${label.length < LABEL_LENGTH_MAX ? ' ' : ''}`;
+
+/** With it a service is independent of the member of its stack. */
+export const ownLabel = (id: number): ConfigMap => ({ 'placement.label': `service-${id}` });

@@ -62,6 +62,12 @@ export const CHANGED_DEFAULTS: readonly ChangedDefault[] = [
     former: 'true',
     now: 'The automatic rollback of a stack keeps the data of unchanged services, except after a migration',
   },
+  {
+    key: 'apply.separate_services',
+    since: 26,
+    former: 'true',
+    now: 'A replicated service that ran starts with its server despite `boot.autostart=false`, one service does not move away from its stack, and its operator cannot change the protection of the others',
+  },
   { key: 'audit.max_records', since: 26, former: '0', now: 'The audit log keeps at most a million records' },
   {
     key: 'instances.disk.any_options',

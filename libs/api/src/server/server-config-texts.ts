@@ -28,6 +28,8 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
     'New [stacks](../instances/compose.md) name their instances as their services, and use the network of the default profile.',
   'apply.rewind_all':
     'The automatic rollback of a stack restores [all its data](../instances/stacks.md#data-in-an-automatic-rollback), also that of unchanged services.',
+  'apply.separate_services':
+    'The services of a stack [count as single instances](../instances/stacks.md#on-an-upgraded-server) at a boot, in a move, and for the rights to their keys.',
   'audit.max_records':
     'The [audit log](../access/audit.md#limits) removes its oldest records beyond this number, except those of the last 7 days. 0: no limit.',
   'audit.retention': 'How long the [audit log](../access/audit.md) keeps its records, such as `90d` or `1y`.',

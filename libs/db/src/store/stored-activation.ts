@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { startsWithServer } from '@incus/api/instances/autostart.js';
+import { isReplicatedServiceThatRan, startsWithServer } from '@incus/api/instances/autostart.js';
 import { Connection } from '../sqlite/connection.js';
 
 /** Why a server has something to do although nobody asks it. */
@@ -26,7 +26,7 @@ export function storedActivation(path: string): Activation | undefined {
     for (const { id, key, value } of connection.all<{ id: number; key: string; value: string }>(CONFIG))
       configs.set(id, { ...configs.get(id), [key]: value });
     const instances = [...configs.values()];
-    if (instances.some(startsWithServer)) return 'auto-started instances';
+    if (instances.some(startsWithServer) || instances.some(isReplicatedServiceThatRan)) return 'auto-started instances';
     if (instances.some((config) => (config['snapshots.schedule'] ?? '') !== '')) return 'scheduled instance snapshots';
     const volumes = connection.get<{ count: number }>(
       `SELECT COUNT(*) AS count FROM storage_volumes v JOIN storage_volumes_config c ON c.storage_volume_id = v.id

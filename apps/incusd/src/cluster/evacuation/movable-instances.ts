@@ -28,7 +28,7 @@ import { ClusterCpus } from '../../instances/placement/cluster-cpus.service.js';
 import { hostShutdownMs } from '../../instances/lifecycle/power-actions.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { isStartProtected } from '../../instances/core/security-keys.js';
-import { wantsAutostart } from '../../instances/startup/instance-autostart.js';
+import { wantsAutostart } from '../../instances/core/starts-at-boot.js';
 import { GROUP_KEY, PlacementFacts } from '../../instances/core/placement-facts.js';
 import { PlacementScriptlet } from '../../instances/placement/placement-scriptlet.js';
 import { RemoteInstances } from '../../instances/listing/remote-instances.service.js';
@@ -151,7 +151,7 @@ export class MovableInstances {
         dependentDisks(record.devices).length === 0,
       ranBefore: isRunning || config['volatile.last_state.power'] === 'RUNNING',
       isStartProtected: isStartProtected(record),
-      startsByItself: wantsAutostart(record),
+      startsByItself: wantsAutostart(view, record),
       graceMs: hostShutdownMs(record),
       wish: {
         ...this.facts.wish(view, record.project, {

@@ -1,5 +1,4 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { startsWithServer } from '@incus/api/instances/autostart.js';
 import { EXIT_STATUS_KEY, type RestartPolicy, restartPolicyOf } from '@incus/api/instances/restart-policy.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { publicMessageOf } from '@incus/base/fault.js';
@@ -18,6 +17,7 @@ import { isMeantToRun } from '../core/meant-to-run.js';
 import { InstanceRestartService } from './instance-restart.service.js';
 import { PowerQueue } from './power-queue.js';
 import { type StopRecord, StopRecords } from './stop-records.js';
+import { startsAtBoot } from '../core/starts-at-boot.js';
 
 const FIRST_PAUSE_MS = 100;
 /** While a workflow has paused the restarts. */
@@ -87,7 +87,8 @@ export class PolicyRestarts {
   resume(instances: readonly InstanceRecord[]): void {
     for (const instance of instances) {
       const isPaused = Boolean(instance.config[EXIT_STATUS_KEY]) && !this.pauses.has(instance.id) && this.isWanted(instance.id);
-      if (isPaused && !startsWithServer(instance.expandedConfig)) this.plan(instance, { count: 1, pauseMs: FIRST_PAUSE_MS });
+      if (isPaused && !this.store.readNow((view) => startsAtBoot(view, instance)))
+        this.plan(instance, { count: 1, pauseMs: FIRST_PAUSE_MS });
     }
   }
 

@@ -1,7 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { messageOf } from '@incus/base/fault.js';
 import { within } from '@incus/base/within.js';
-import { startsWithServer } from '@incus/api/instances/autostart.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
@@ -11,7 +10,6 @@ import { Log } from '../../core/log.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { WarningsService } from '../../core/warnings/warnings.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { isStartProtected } from '../core/security-keys.js';
 import { MoveEnds } from '../migration/ends/move-ends.js';
 import { GuestEndService } from '../lifecycle/guest-end.service.js';
 import { MaintenancePower } from '../lifecycle/maintenance-power.service.js';
@@ -77,10 +75,10 @@ export class InstanceAutostart {
     await this.moves.untilRecovered();
     await this.ends.recordMissedEnds(() => this.order.readInstances());
     const instances = await this.order.readInstances();
-    const waiting = instances.filter((instance) => !this.runtime.isRunning(instance.id) && wantsAutostart(instance) && isDue(instance));
+    const waiting = instances.filter((one) => !this.runtime.isRunning(one.id) && this.order.wantsAutostart(one) && isDue(one));
     await this.order.start(waiting, stopping, async (instance) => {
       // A user may have started it, or changed its keys, while it waited.
-      if (!stopping.aborted && !this.runtime.isRunning(instance.id) && wantsAutostart(instance))
+      if (!stopping.aborted && !this.runtime.isRunning(instance.id) && this.order.wantsAutostart(instance))
         await this.startWithHost(instance, stopping);
     });
   }
@@ -130,7 +128,3 @@ export class InstanceAutostart {
     }
   }
 }
-
-/** Start protection wins over `boot.autostart`. */
-export const wantsAutostart = (instance: InstanceRecord): boolean =>
-  !isStartProtected(instance) && startsWithServer(instance.expandedConfig);

@@ -7,7 +7,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstanceStopService, KILL } from '../lifecycle/instance-stop.service.js';
 import { MaintenancePower } from '../lifecycle/maintenance-power.service.js';
 import { GuestDiscovery } from './guest-discovery.js';
-import { wantsAutostart } from './instance-autostart.js';
+import { wantsAutostart } from '../core/starts-at-boot.js';
 import type { JournalRecord } from '../../core/changes/records.js';
 
 /** Brings back the old version of instances whose update a crash interrupted. */
@@ -49,7 +49,7 @@ export class InterruptedUpdates {
   startAgain(stopping: AbortSignal): void {
     this.stopping = stopping;
     for (const instance of this.ended.splice(0))
-      if (!wantsAutostart(instance) && instance.config['volatile.last_state.power'] === 'RUNNING')
+      if (!this.store.readNow((view) => wantsAutostart(view, instance)) && instance.config['volatile.last_state.power'] === 'RUNNING')
         this.power
           .startAgain(undefined, instance, stopping)
           .catch((error: unknown) => this.log.error({ err: error, instance: instance.name }, 'could not start the previous version'));

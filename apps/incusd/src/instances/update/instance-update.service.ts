@@ -25,7 +25,7 @@ import { withRenames } from '../core/renamed-references.js';
 import { editedInstance } from './edited-instance.js';
 import { instanceById } from './instance-by-id.js';
 import { LiveUpdate } from './live-update.service.js';
-import { followersOf, followersWarning } from './stack-followers.js';
+import { demandFollowers, followersOf, followersWarning } from './stack-followers.js';
 import { withOwnRoutes } from '../core/own-routes.js';
 import { Deadlines } from '../core/deadlines.js';
 
@@ -66,7 +66,9 @@ export class InstanceUpdateService {
           const current = instanceById(view, id);
           const put = withOwnRoutes(view, change(current), current);
           demandReferences(view, caller, current.project, put, current);
-          return { before: current, after: editedInstance(view, this.checks, current, put, { paths }) };
+          const edited = editedInstance(view, this.checks, current, put, { paths });
+          demandFollowers(view, caller, current, edited);
+          return { before: current, after: edited };
         }),
       );
       await this.checks.raw(after, { config: before.expandedConfig, devices: before.expandedDevices });

@@ -18,6 +18,7 @@ export const SERVER_LABELS: Labels = {
   'apply.keep_roots': 'New services keep their root disks',
   'apply.plain_names': 'Name instances as their services',
   'apply.rewind_all': 'Failed updates rewind all data',
+  'apply.separate_services': 'Services count as single instances',
   'audit.max_records': 'Most records in the audit log',
   'audit.retention': 'Keep the audit log for',
   'audit.webhook.secret': 'Secret of the audit webhook',

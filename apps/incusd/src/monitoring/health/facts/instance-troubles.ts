@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { type InstanceRecord, listInstancesByIds } from '@incus/db/repositories/instances/instances.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Store, View } from '@incus/db/store/store.js';
 import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import { InstanceRuntime } from '../../../instances/core/instance-runtime.js';
 import { HealthMonitor } from '../../../instances/health-checks/health-monitor.js';
-import { wantsAutostart } from '../../../instances/startup/instance-autostart.js';
+import { wantsAutostart } from '../../../instances/core/starts-at-boot.js';
 import { type Lifecycle, LifecycleOf } from '../../../core/lifecycle.js';
 import type { InstanceTrouble, MemberFacts, WorkloadFacts } from '../../../core/member/member-facts.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
@@ -20,11 +20,13 @@ interface Wanted extends Pick<InstanceRecord, 'project' | 'name'> {
   readonly startsByItself: boolean;
 }
 
-function wantedOf(record: InstanceRecord): Wanted | undefined {
+function wantedOf(view: View, record: InstanceRecord): Wanted | undefined {
   const { project, name, config } = record;
   const wasStarted = config['volatile.last_state.power'] === 'RUNNING';
   const exitStatus = Number(config[EXIT_STATUS_KEY] ?? 0);
-  return wasStarted || exitStatus !== 0 ? { project, name, wasStarted, exitStatus, startsByItself: wantsAutostart(record) } : undefined;
+  return wasStarted || exitStatus !== 0
+    ? { project, name, wasStarted, exitStatus, startsByItself: wantsAutostart(view, record) }
+    : undefined;
 }
 
 const byName = (a: Wanted, b: Wanted): number => ((a.project === b.project ? a.name < b.name : a.project < b.project) ? -1 : 1);
@@ -42,7 +44,7 @@ export class InstanceTroubles {
     @Inject(HealthMonitor) private readonly health: HealthMonitor,
     @Inject(OwnInstances) private readonly instances: OwnInstances,
   ) {
-    this.wanted = new DerivedFacts(instances, 'wanted state', (_view, record) => wantedOf(record));
+    this.wanted = new DerivedFacts(instances, 'wanted state', wantedOf);
   }
 
   unhealthy(): WorkloadFacts['unhealthy'] {
