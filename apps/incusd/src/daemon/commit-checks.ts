@@ -5,6 +5,7 @@ import { SNAPSHOTS_KEEP_VOLUMES } from '@incus/db/repositories/storage/snapshot-
 import { PORTS_FOLLOW_NICS } from '../networks/mesh/port-rule.js';
 import { STACKS_KEEP_FORWARDS } from '../projects/stacks/forward-rule.js';
 import { STACKS_ADOPT_POLICY } from '../projects/stacks/policy-adoption.js';
+import { NEW_SERVICES_GET_ALLOWED_KEYS } from '../projects/stacks/policy-checks.js';
 
 /** The rules that the store runs at the end of every transaction. */
 export const COMMIT_CHECKS: readonly CommitCheck[] = [
@@ -15,4 +16,5 @@ export const COMMIT_CHECKS: readonly CommitCheck[] = [
   PORTS_FOLLOW_NICS,
   STACKS_ADOPT_POLICY,
   STACKS_KEEP_FORWARDS,
+  NEW_SERVICES_GET_ALLOWED_KEYS,
 ];

@@ -192,7 +192,7 @@ test('a viewer cannot unset the keys of a stack of which only a network is left'
   expect(await policy()).toEqual(DAILY);
 });
 
-test('a restriction of a project is refused if the keys of a stack would break it', async () => {
+test('a restriction of a project is refused if the keys of a stack would break it, and keeps a stack down that has such keys', async () => {
   const giving = (repository: string): ConfigMap => ({
     restricted: 'true',
     'features.profiles': 'true',
@@ -200,10 +200,18 @@ test('a restriction of a project is refused if the keys of a stack would break i
   });
   await slice.ok('POST', '/1.0/projects', { name: 'tenant', config: giving('offsite') });
   const devices = { root: { type: 'disk', path: '/', pool: 'pool' } };
-  await done('POST', '/1.0/x-apply?project=tenant', { ...shop([]), objects: [{ kind: 'instance', name: 'db', devices }] });
+  const post = { ...shop([]), objects: [{ kind: 'volume', name: 'data', pool: 'pool' }, { kind: 'instance', name: 'db', devices }] };
+  await done('POST', '/1.0/x-apply?project=tenant', post);
   await slice.ok('PATCH', `${STACK}?project=tenant`, { config: DAILY });
   const config = giving('archive');
   expect((await slice.ask('PATCH', '/1.0/projects/tenant', { config })).error).toContain('Invalid backups.repository of "db"');
+
+  await done('DELETE', `${STACK}?project=tenant`);
+  await slice.ok('PATCH', '/1.0/projects/tenant', { config });
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/x-apply?project=tenant', post))).toContain('may not get the keys of its stack');
+  expect(await slice.ok('GET', '/1.0/instances?project=tenant')).toEqual([]);
+  await slice.ok('PATCH', `${STACK}?project=tenant`, { config: { 'backups.repository': '', 'backups.schedule': '' } });
+  await done('POST', '/1.0/x-apply?project=tenant', post);
   await done('DELETE', `${STACK}?project=tenant&volumes=true`);
 });
 
