@@ -1,5 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
+import { findStack } from '@incus/db/repositories/stacks/stacks.repository.js';
+import type { Store } from '@incus/db/store/store.js';
 import { ROLLBACK_ADVICE } from './apply/apply-workflow.js';
 import type { HeldStack } from '../projects/stacks/held-stack.js';
 import { inStage, type StackStep, type StackWorkflowKind, StackWorkflows } from './apply/run/stack-workflows.js';
@@ -9,6 +11,8 @@ import { armedOf, isRestored, pendingStepOf, ROLLBACK_STEPS, rollbackPointOf } f
 import { type RollbackState, StackRollback } from './apply/updates/stack-rollback.js';
 import { clock } from '../core/clock.js';
 import { requireSameStack, type StackRef } from './stack-ref.js';
+import { StoreOf } from '../core/store.port.js';
+import { restoreForwards, rewindForwards } from './apply/service-forwards.js';
 
 interface State extends RollbackState {
   /** Set once the rollback is decided. */
@@ -21,6 +25,7 @@ export class RollbackWorkflow {
   readonly kind: StackWorkflowKind<State, StackRef>;
 
   constructor(
+    @StoreOf private readonly store: Store,
     @Inject(StackWorkflows) private readonly workflows: StackWorkflows,
     @Inject(StackRollback) private readonly rollback: StackRollback,
   ) {
@@ -52,8 +57,12 @@ export class RollbackWorkflow {
     this.kind = { ...kind, recoversForwards: true };
   }
 
-  run(run: Run, stack: StackRef): Promise<void> {
-    return this.workflows.run(this.kind, run, stack.set, stack);
+  async run(run: Run, stack: StackRef): Promise<void> {
+    const record = await this.store.read((view) => findStack(view, run.caller.project, stack.set));
+    const point = record && rollbackPointOf(record.checkpoints);
+    await this.workflows.run(this.kind, run, stack.set, stack);
+    await restoreForwards(this.store, run, stack.set);
+    if (record !== undefined && point?.snapshot === stack.snapshot) await rewindForwards(this.store, run, record.id, point.forwards ?? []);
   }
 
   private async plan(run: Run, held: HeldStack<State>, stack: StackRef): Promise<void> {

@@ -6,6 +6,8 @@ import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { because } from '@incus/base/refusal.js';
+import { waitingForwardsOf } from '@incus/db/repositories/stacks/stack-forwards.repository.js';
+import { findStack } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { Caller } from '../core/access/caller.js';
 import type { Operation } from '../core/operations/operation.js';
 import { StoreOf } from '../core/store.port.js';
@@ -60,7 +62,9 @@ export class StackDown {
         },
         { acceptsLoss: true },
       );
-      for (const { listenAddress } of withVolumes ? [] : balancers)
+      const kept = this.store.readNow((view) => waitingForwardsOf(view, findStack(view, caller.project, stack.set)?.id ?? 0));
+      const lost = balancers.filter(({ listenAddress }) => !kept.some((one) => one.listenAddress === listenAddress));
+      for (const { listenAddress } of withVolumes ? [] : lost)
         run.note(`The load balancer of ${listenAddress} was deleted with its network. Create it again after the next apply`);
     });
   }

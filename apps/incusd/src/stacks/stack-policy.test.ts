@@ -9,6 +9,7 @@ import type { Warning } from '@incus/api/server/warning.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { putOwnContent, readServerContent } from '@incus/db/transfer/member-content.js';
 import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import type { NetworkLoadBalancer } from '@incus/api/networks/network-load-balancer.js';
 import { DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
 import { RoleHolder } from '../../../../test/fixtures/role-holder.js';
 import { until } from '../../../../test/fixtures/until.js';
@@ -168,12 +169,19 @@ test('the operator of one service cannot end the backups of the others, except o
   expect(await edit({ 'backups.schedule': '' })).toContain('you must be allowed to edit all its services');
   expect([await edit({ 'user.note': 'new' }), await policy()]).toEqual(['', DAILY]);
   await separate('true');
-  expect(await edit({ 'backups.schedule': '' }).finally(() => separate(''))).toBe('');
+  const upgraded = await edit({ 'backups.schedule': '' });
+  await separate('');
+  expect(upgraded).toBe('');
 });
 
 test('on an upgraded server, boot.autostart=false keeps a replicated service stopped', async () => {
   await apply('db');
-  const keys = { 'boot.autostart': 'false', 'replication.members': 'two', 'user.compose.service': 'db', 'volatile.last_state.power': 'RUNNING' };
+  const keys = {
+    'boot.autostart': 'false',
+    'replication.members': 'two',
+    'user.compose.service': 'db',
+    'volatile.last_state.power': 'RUNNING',
+  };
   const starts = (): boolean =>
     slice.store.readNow((view) => wantsAutostart(view, { ...getInstance(view, 'default', 'db'), expandedConfig: keys }));
   await separate('true');
@@ -200,7 +208,13 @@ test('a restriction of a project is refused if the keys of a stack would break i
   });
   await slice.ok('POST', '/1.0/projects', { name: 'tenant', config: giving('offsite') });
   const devices = { root: { type: 'disk', path: '/', pool: 'pool' } };
-  const post = { ...shop([]), objects: [{ kind: 'volume', name: 'data', pool: 'pool' }, { kind: 'instance', name: 'db', devices }] };
+  const post = {
+    ...shop([]),
+    objects: [
+      { kind: 'volume', name: 'data', pool: 'pool' },
+      { kind: 'instance', name: 'db', devices },
+    ],
+  };
   await done('POST', '/1.0/x-apply?project=tenant', post);
   await slice.ok('PATCH', `${STACK}?project=tenant`, { config: DAILY });
   const config = giving('archive');
@@ -275,6 +289,54 @@ test('a forward follows its service when that is deleted, renamed in the file, o
   await applyWith('web', 13);
   expect(await targets()).toEqual(['10.9.0.13']);
 });
+
+const MESH = { kind: 'network', name: 'shop', type: 'mesh', config: { 'ipv4.address': '10.9.0.1/24', 'ipv6.address': 'none' } };
+
+/** @param hosts The last number of the address of each service. */
+function applyOnMesh(hosts: Readonly<Record<string, number>>, config: ConfigMap = {}): Promise<void> {
+  const services = Object.entries(hosts).map(([name, host]) => {
+    const eth0 = { type: 'nic', network: 'shop', 'ipv4.address': `10.9.0.${host}` };
+    return { kind: 'instance', name, state: 'running', restart: true, config, devices: { eth0 } };
+  });
+  return done('POST', '/1.0/x-apply', { ...shop([]), objects: [MESH, { kind: 'volume', name: 'data', pool: 'pool' }, ...services] });
+}
+
+test('a load balancer follows its services when they get different addresses, or are taken down', async () => {
+  const contentAt = (db: number, web: number): object => ({
+    backends: Object.entries({ db, web }).map(([name, host]) => ({ name, target_address: `10.9.0.${host}` })),
+    ports: [{ protocol: 'tcp', listen_port: '80', target_backend: ['db', 'web'] }],
+  });
+  const stored = async (): Promise<object> => {
+    const { backends, ports } = await slice.ok<NetworkLoadBalancer>('GET', '/1.0/networks/shop/load-balancers/192.0.2.8');
+    return {
+      backends: backends.sort((a, b) => a.name.localeCompare(b.name)),
+      ports: ports.map((port) => ({ ...port, target_backend: port.target_backend.sort() })),
+    };
+  };
+  await applyOnMesh({ db: 10, web: 20 });
+  await slice.ok('POST', '/1.0/networks/shop/load-balancers', { listen_address: '192.0.2.8', ...contentAt(10, 20) });
+  await applyOnMesh({ db: 11, web: 20 });
+  expect(await stored()).toMatchObject(contentAt(11, 20));
+  await done('DELETE', STACK);
+  await applyOnMesh({ db: 12, web: 22 });
+  expect(await stored()).toMatchObject(contentAt(12, 22));
+}, 60_000);
+
+test('a rollback gives a forward its former target port, and keeps a port that was added', async () => {
+  const url = '/1.0/networks/shop/forwards/192.0.2.7';
+  const port = (listen_port: string, target_port: string): object => ({
+    protocol: 'tcp',
+    listen_port,
+    target_port,
+    target_address: '10.9.0.10',
+  });
+  await applyOnMesh({ db: 10 });
+  await slice.ok('POST', '/1.0/networks/shop/forwards', { listen_address: '192.0.2.7', ports: [port('80', '3000')] });
+  await applyOnMesh({ db: 10 }, { 'limits.kernel.nofile': '200' });
+  await slice.ok('PUT', url, { ports: [port('80', '4000'), port('81', '4001')] });
+  await done('POST', STACK, { action: 'rollback' });
+  expect(await slice.ok('GET', url)).toMatchObject({ ports: [port('80', '3000'), port('81', '4001')] });
+}, 60_000);
 
 test('a forward follows its service when a new network takes the place of its NIC', async () => {
   const mesh = (name: string, net: number): object => ({

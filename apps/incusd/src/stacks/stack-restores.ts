@@ -9,6 +9,8 @@ import { findInstance, getInstance, type InstanceRecord } from '@incus/db/reposi
 import type { Tx } from '@incus/db/store/store.types.js';
 import { keepRenamedService } from '@incus/db/repositories/stacks/renamed-services.repository.js';
 import { because } from '@incus/base/refusal.js';
+import { setWaitingForwards, type WaitingForward, waitingForwardsOf } from '@incus/db/repositories/stacks/stack-forwards.repository.js';
+import { storesPolicy } from '@incus/db/repositories/stacks/stack-policy.repository.js';
 import { BackupCatalog, type FoundBackup } from '../protection/backups/core/backup-catalog.js';
 import { StoreOf } from '../core/store.port.js';
 import { BackupRestores } from '../protection/backups/restoring/backup-restores.js';
@@ -31,6 +33,8 @@ import { type CreatedPath, type PathRecorder, removeCreated } from '../protectio
 import { type StackWorkflowKind, StackWorkflows } from './apply/run/stack-workflows.js';
 import { recordSource } from './apply/updates/stack-history.js';
 import { restoreStackKeys } from '../protection/backups/restoring/stack-keys.js';
+import { isSamePart } from '../projects/stacks/forward-rule.js';
+import { restoreForwards } from './apply/service-forwards.js';
 
 interface RestoreState {
   /** The objects that the stack had. Nothing is created until they are saved. */
@@ -77,9 +81,10 @@ export class StackRestores {
     demandInProject(caller, 'can_create_instances', caller.project);
     const found = await this.catalog.find(caller, post.repository, post.backup);
     const set = STACK_SET_PREFIX + stackOfBackup(found).name;
-    return this.runs.begin(caller, { description: 'Restoring stack' }, (run) =>
-      this.workflows.run(this.kind, run, set, { found, pool: post.pool }),
-    );
+    return this.runs.begin(caller, { description: 'Restoring stack' }, async (run) => {
+      await this.workflows.run(this.kind, run, set, { found, pool: post.pool });
+      await restoreForwards(this.store, run, set);
+    });
   }
 
   private async restore(run: Run, held: RestoredStack, { found, pool }: RestoreRequest): Promise<void> {
@@ -117,6 +122,8 @@ export class StackRestores {
       definition.source,
     );
     await restoreStackKeys(this.store, { project: caller.project, found, policy: definition.policy, rewinds: false }, work);
+    const stackId = held.record.id;
+    await workflow.transaction((tx) => keepForwards(tx, stackId, definition.forwards));
     this.compareAddresses(run, definition);
     if (found.backup.left_out?.length) note(leftOutText(found.backup.left_out));
   }
@@ -153,6 +160,13 @@ export class StackRestores {
           note(`Instance ${instance} had the address ${former[field]}. To get it back, set ${field}.address of its NIC ${device}`);
     }
   }
+}
+
+/** They are made with the rights of the caller. Those that the stack has kept itself are newer. */
+function keepForwards(tx: Tx, stackId: number, saved: readonly WaitingForward[]): void {
+  if (!storesPolicy(tx)) return;
+  const kept = waitingForwardsOf(tx, stackId);
+  setWaitingForwards(tx, stackId, [...kept, ...saved.filter((one) => !kept.some((other) => isSamePart(one, other)))]);
 }
 
 function keepIfRenamed(tx: Tx, instance: InstanceRecord, prefix: string): void {

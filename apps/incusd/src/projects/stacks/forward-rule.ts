@@ -1,13 +1,14 @@
-/** A forward names an address, but means a service. When the service loses its NIC, the stack keeps the forward for its successor. */
+/** A forward or a load balancer names an address, but means a service. When the service loses its NIC, the stack keeps it for the successor. */
 import { APPLY_KEYS } from '@incus/api/server/apply.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { findMeshById, hasMeshes } from '@incus/db/repositories/networks/mesh.repository.js';
+import { findMeshById, hasMeshes, listPortsOfInstance } from '@incus/db/repositories/networks/mesh.repository.js';
 import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
 import { setWaitingForwards, type WaitingForward, waitingForwardsOf } from '@incus/db/repositories/stacks/stack-forwards.repository.js';
 import { stackIdOfService, storesPolicy } from '@incus/db/repositories/stacks/stack-policy.repository.js';
 import { findStackById } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { CommitCheck, View } from '@incus/db/store/store.types.js';
 import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
+import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
 import { serviceNameOf } from './stack-layout.js';
 
 export const STACKS_KEEP_FORWARDS: CommitCheck = {
@@ -31,11 +32,25 @@ export const STACKS_KEEP_FORWARDS: CommitCheck = {
 
 export const isSamePart = (a: WaitingForward, b: WaitingForward): boolean => a.service === b.service && a.listenAddress === b.listenAddress;
 
+/** All that leads to a service now. */
+export const forwardsOf = (view: View, instance: InstanceRecord): WaitingForward[] =>
+  listPortsOfInstance(view, instance.id).flatMap(({ networkId, ipv4, ipv6 }) =>
+    [ipv4, ipv6].flatMap((target) => (target === null ? [] : forwardsTo(view, networkId, target, instance))),
+  );
+
 function forwardsTo(view: View, networkId: number, target: string, instance: InstanceRecord): WaitingForward[] {
   const service = serviceNameOf(instance);
   const image = instance.config[APPLY_KEYS.image] ?? '';
   const network = { id: networkId, name: findMeshById(view, networkId)?.name ?? '' };
-  return listNetworkForwards(view, networkId).flatMap(({ listenAddress, description, config: stored, ports: all }) => {
+  const balancers = listLoadBalancers(view, networkId).flatMap(({ listenAddress, description, config, ...stored }) => {
+    const backends = stored.backends.filter((backend) => canonicalValue(backend.target_address) === target);
+    const ports = stored.ports
+      .map((port) => ({ ...port, target_backend: port.target_backend.filter((name) => backends.some((one) => one.name === name)) }))
+      .filter((port) => port.target_backend.length > 0);
+    const balancer = { backends, ports };
+    return backends.length === 0 ? [] : [{ service, image, network, listenAddress, description, config, ports: [], balancer, target }];
+  });
+  const forwards = listNetworkForwards(view, networkId).flatMap(({ listenAddress, description, config: stored, ports: all }) => {
     const { target_address: usual = '', ...rest } = stored;
     const isUsual = canonicalValue(usual) === target;
     const ports = all.filter((port) => canonicalValue(port.target_address) === target);
@@ -43,4 +58,5 @@ function forwardsTo(view: View, networkId: number, target: string, instance: Ins
       ? [{ service, image, network, listenAddress, description, config: isUsual ? stored : rest, ports, target }]
       : [];
   });
+  return [...forwards, ...balancers];
 }

@@ -69,8 +69,6 @@ export class Applier {
       this.requireRevision(held, post);
       return { post, facts: {} };
     });
-    // The workflow has ended.
-    run.checkStepsWith(() => undefined);
     await restoreForwards(this.store, run, post.set, { created, isPruned: post.prune });
   }
 

@@ -1,21 +1,16 @@
-/** After an apply, the forwards of deleted services lead to their successors. `projects/stacks/forward-rule.ts` has kept them. */
+/** The forwards and load balancers of deleted services lead to their successors. `projects/stacks/forward-rule.ts` has kept them. */
 import { messageOf } from '@incus/base/fault.js';
-import type { NetworkForwardPort } from '@incus/api/networks/network-forward.js';
-import { APPLY_KEYS, type ApplyStep } from '@incus/api/server/apply.js';
-import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { APPLY_KEYS } from '@incus/api/server/apply.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { findMeshById, listPortsOfInstance } from '@incus/db/repositories/networks/mesh.repository.js';
-import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
 import { setWaitingForwards, type WaitingForward, waitingForwardsOf } from '@incus/db/repositories/stacks/stack-forwards.repository.js';
 import { findStack } from '@incus/db/repositories/stacks/stacks.repository.js';
-import type { Store, View } from '@incus/db/store/store.js';
-import { link } from '../../core/access/caller.js';
-import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
+import type { Store } from '@incus/db/store/store.js';
 import { isSamePart } from '../../projects/stacks/forward-rule.js';
 import { decidingServices } from '../../projects/stacks/policy-adoption.js';
 import { serviceNameOf } from '../../projects/stacks/stack-layout.js';
 import type { Run } from '../../projects/stacks/stack-operations.js';
+import { leadingStep, rewindingStep } from './forward-steps.js';
 
 interface Outcome {
   /** The names of the instances that the apply has created. */
@@ -24,8 +19,15 @@ interface Outcome {
   readonly isPruned: boolean;
 }
 
-/** A forward that cannot be made stays for the next apply, with a note. */
-export async function restoreForwards(store: Store, run: Run, set: string, { created, isPruned }: Outcome): Promise<void> {
+/** For a command that reads no file. */
+const SAME_SERVICES: Outcome = { created: [], isPruned: false };
+
+const titleOf = ({ balancer, listenAddress }: WaitingForward): string =>
+  `The ${balancer ? 'load balancer' : 'forward'} of ${listenAddress}`;
+
+/** Call it after the workflow. A forward that cannot be made stays for the next apply, with a note. */
+export async function restoreForwards(store: Store, run: Run, set: string, { created, isPruned } = SAME_SERVICES): Promise<void> {
+  run.checkStepsWith(() => undefined);
   const stackId = store.readNow((view) => findStack(view, run.caller.project, set))?.id ?? 0;
   const waiting = await store.read((view) => waitingForwardsOf(view, stackId));
   const services = waiting.length === 0 ? [] : store.readNow((view) => decidingServices(view, stackId));
@@ -38,13 +40,10 @@ export async function restoreForwards(store: Store, run: Run, set: string, { cre
     const successor = named(forward.service) ?? (isRenamed ? replacement : undefined);
     if (successor === undefined && !isPruned) continue;
     try {
-      if (successor === undefined)
-        run.note(`The forward of ${forward.listenAddress} has lost its target, the service ${quote(forward.service)}`);
+      if (successor === undefined) run.note(`${titleOf(forward)} has lost its target, the service ${quote(forward.service)}`);
       else await lead(store, run, forward, successor);
     } catch (error) {
-      run.note(
-        `The forward of ${forward.listenAddress} does not lead to ${quote(forward.service)}: ${messageOf(error)}. The next apply tries again`,
-      );
+      run.note(`${titleOf(forward)} does not lead to ${quote(forward.service)}: ${messageOf(error)}. The next apply tries again`);
       continue;
     }
     await store.transaction(async (tx) => {
@@ -55,38 +54,20 @@ export async function restoreForwards(store: Store, run: Run, set: string, { cre
 }
 
 async function lead(store: Store, run: Run, forward: WaitingForward, successor: InstanceRecord): Promise<void> {
-  const step = await store.read((view) => stepFor(view, forward, successor));
+  const step = await store.read((view) => leadingStep(view, forward, successor));
   if (step === undefined) return;
   await run.finalSteps.take(step);
-  run.note(`The forward of ${forward.listenAddress} leads to ${quote(successor.name)}`);
+  run.note(`${titleOf(forward)} leads to ${quote(successor.name)}`);
 }
 
-/** @returns Undefined if it leads there already, or a user has changed or deleted it since. */
-function stepFor(view: View, forward: WaitingForward, { id, project }: InstanceRecord): ApplyStep | undefined {
-  const { listenAddress, description } = forward;
-  const nics = listPortsOfInstance(view, id).flatMap((port) => {
-    const address = forward.target.includes(':') ? port.ipv6 : port.ipv4;
-    const network = findMeshById(view, port.networkId);
-    return address === null || network === undefined ? [] : [{ address, network }];
-  });
-  const nic = nics.find(({ network }) => network.name === forward.network.name) ?? nics[0];
-  if (nic === undefined) throw new Error('It has no address on a mesh network');
-  const moved = (port: NetworkForwardPort): NetworkForwardPort => ({ ...port, target_address: nic.address });
-  const usual: ConfigMap = 'target_address' in forward.config ? { target_address: nic.address } : {};
-  const stored = listNetworkForwards(view, nic.network.id).find((one) => one.listenAddress === listenAddress);
-  const url = link(project, 'networks', nic.network.name, 'forwards', listenAddress);
-
-  if (nic.network.id !== forward.network.id) {
-    const ports = [...(stored?.ports ?? []), ...forward.ports.map(moved)];
-    if (stored !== undefined) return { type: 'edit', url, config: usual, fields: { ports } };
-    const body = { listen_address: listenAddress, description, config: { ...forward.config, ...usual }, ports };
-    return { type: 'send', method: 'POST', url: link(project, 'networks', nic.network.name, 'forwards'), body };
+/** After a rollback, the ports that lead to the stack get their former targets. A port that was added or removed since stays so. */
+export async function rewindForwards(store: Store, run: Run, stackId: number, former: readonly WaitingForward[]): Promise<void> {
+  for (const forward of former) {
+    const step = await store.read((view) => rewindingStep(view, forward, decidingServices(view, stackId)));
+    if (step === undefined) continue;
+    await run.finalSteps.take(step).then(
+      () => run.note(`${titleOf(forward)} has its former target ports`),
+      (error: unknown) => run.note(`${titleOf(forward)} is not rolled back: ${messageOf(error)}`),
+    );
   }
-  if (stored === undefined || nic.address === forward.target) return undefined;
-  const isFormer = (address = ''): boolean => canonicalValue(address) === forward.target;
-  const isOurs = (port: NetworkForwardPort): boolean =>
-    isFormer(port.target_address) && forward.ports.some((one) => one.protocol === port.protocol && one.listen_port === port.listen_port);
-  const ports = stored.ports.map((port) => (isOurs(port) ? moved(port) : port));
-  const config = isFormer(stored.config['target_address']) ? usual : {};
-  return stored.ports.some(isOurs) || 'target_address' in config ? { type: 'edit', url, config, fields: { ports } } : undefined;
 }

@@ -1,12 +1,13 @@
 /** The forwards that led to services which were deleted, until the stack has those services again. */
 import type { NetworkForwardPort } from '@incus/api/networks/network-forward.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { NetworkLoadBalancerPut } from '@incus/api/networks/network-load-balancer.js';
 import type { Tx, View } from '../../store/store.types.js';
 import { POLICY_TABLE, storesPolicy } from './stack-policy.repository.js';
 
 const KEY = 'volatile.forwards';
 
-/** The part of a forward that led to one service. */
+/** The part of a forward or a load balancer that led to one service. */
 export interface WaitingForward {
   readonly service: string;
   /** As the stack's file named it. */
@@ -17,6 +18,8 @@ export interface WaitingForward {
   /** It has `target_address` only if that was the service. */
   readonly config: ConfigMap;
   readonly ports: readonly NetworkForwardPort[];
+  /** Only for a load balancer: the backends that were the service, and the ports with only those. `ports` is empty then. */
+  readonly balancer?: Pick<NetworkLoadBalancerPut, 'backends' | 'ports'> | undefined;
   /** The address that the service had. */
   readonly target: string;
 }

@@ -1,4 +1,4 @@
-import { waitingForwardsOf } from './stack-forwards.repository.js';
+import { type WaitingForward, waitingForwardsOf } from './stack-forwards.repository.js';
 import { policyRowsOf } from './stack-policy.repository.js';
 import { Fault } from '@incus/base/fault.js';
 import type { ApplyName, ApplyObject } from '@incus/api/server/apply.js';
@@ -84,6 +84,8 @@ export interface Checkpoint {
   readonly keeps?: KeptData | undefined;
   /** It counts only while the workflow of this update exists: see `listGatedInstances`. */
   readonly gate?: Gate | undefined;
+  /** What led to the services. */
+  readonly forwards?: readonly WaitingForward[];
   /** The services and the files of the stack are back already. */
   readonly isDataOnly?: true;
   /** Of the stack's files. */

@@ -17,6 +17,9 @@ import { stackOf } from '../../../projects/stacks/workloads.js';
 import type { FoundBackup } from './backup-catalog.js';
 import { type StackImage, StackImageSchema } from './stored-images.js';
 import { policyRowsOf } from '@incus/db/repositories/stacks/stack-policy.repository.js';
+import { NetworkForwardPutSchema } from '@incus/api/networks/network-forward.schema.js';
+import { NetworkLoadBalancerPutSchema } from '@incus/api/networks/network-load-balancer.schema.js';
+import { forwardsOf } from '../../../projects/stacks/forward-rule.js';
 
 const names = z.array(z.string());
 
@@ -30,6 +33,19 @@ const WrittenSchema = z.object({
   runsOnce: z.boolean().optional(),
 });
 
+const ForwardSchema = z.intersection(
+  NetworkForwardPutSchema,
+  z.object({
+    service: z.string(),
+    image: z.string(),
+    // An ID says nothing on a different server.
+    network: z.object({ name: z.string() }).transform(({ name }) => ({ id: 0, name })),
+    listenAddress: z.string(),
+    balancer: NetworkLoadBalancerPutSchema.optional(),
+    target: z.string(),
+  }),
+);
+
 const DefinitionSchema = z.object({
   networks: z.array(z.object({ name: z.string(), type: z.string(), description: z.string(), config: z.record(z.string(), z.string()) })),
   addresses: z.array(z.object({ instance: z.string(), device: z.string(), ipv4: z.string().nullable(), ipv6: z.string().nullable() })),
@@ -39,6 +55,8 @@ const DefinitionSchema = z.object({
   images: z.array(StackImageSchema).default([]),
   /** The keys of the stack. Release 0.4.0 stored none. */
   policy: z.array(z.object({ key: z.string(), value: z.string(), isAdopted: z.union([z.literal(0), z.literal(1)]) })).optional(),
+  /** The forwards and load balancers that led to its services. Release 0.4.0 stored none. */
+  forwards: z.array(ForwardSchema).default([]),
 });
 
 export type StackDefinition = z.infer<typeof DefinitionSchema>;
@@ -58,6 +76,7 @@ export function definitionLine(view: View, service: InstanceRecord, set: string,
     author: latest?.author ?? '',
     images,
     policy: policyRowsOf(view, record?.id ?? 0),
+    forwards: stackOf(view, service).flatMap((one) => forwardsOf(view, one)),
   };
   return `x_stack: ${Buffer.from(JSON.stringify(definition)).toString('base64')}\n`;
 }

@@ -18,6 +18,7 @@ import { CheckpointTasks } from './checkpoint-tasks.js';
 import { memberOf, touches, writableMounts } from './covered-mounts.js';
 import { isStoppedBy, savesAtStop, withFollowers } from './stopped-services.js';
 import type { UpdateScope } from './update-scope.js';
+import { forwardsOf } from '../../../projects/stacks/forward-rule.js';
 
 export interface Update {
   readonly scope: UpdateScope;
@@ -105,6 +106,7 @@ export class CheckpointInstant {
       running: namesOf([...services.filter(isUp), ...stoppedByClient]),
       stopped: namesOf(stoppedByClient),
       written: before,
+      forwards: this.store.readNow((view) => services.flatMap(({ instance }) => forwardsOf(view, instance))),
       revision: this.store.readNow((view) => latestRevisionOf(view, held.record.id)),
     };
   }
