@@ -67,6 +67,7 @@ export const WARNING_TYPES = {
   recoveryFailed: lasting(1063, 'An interrupted change could not be recovered'),
   guestCrashed: high(1064, 'An instance has crashed'),
   stackPolicyMerged: low(1133, 'The services of a stack were protected differently'),
+  stackStays: high(1134, 'A stack stays on a member that does not reach its pool'),
   floatingAddressNotHeld: high(1080, 'A floating address cannot be held'),
   nicMtuDiffers: high(1081, 'Running instances do not have the MTU of their network'),
   watchdogNotArmed: high(1070, 'The watchdog of the host is not in use'),

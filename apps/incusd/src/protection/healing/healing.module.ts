@@ -47,6 +47,7 @@ import { OffMembersController } from './off-members.controller.js';
 import { SharedFailovers } from './shared-failovers.js';
 import { StartObstacles } from './start-obstacles.js';
 import { TargetObstacles } from './target-obstacles.js';
+import { PoolEvacuationReports } from './pool-evacuation-reports.js';
 
 @Module({
   imports: [
@@ -86,6 +87,7 @@ import { TargetObstacles } from './target-obstacles.js';
     OwnFence,
     OwnLease,
     PoolEvacuation,
+    PoolEvacuationReports,
     SharedFailovers,
     SharedInstances,
     SilentPools,

@@ -26,7 +26,7 @@ test.each<[PoolAnswer, number]>([
     { others: () => [{}], callAll: async () => [{ node: { name: 'two' }, value: true }] } as unknown as Parts[1],
     { byName: () => new Map([['remote', { name: 'remote', driver: 'ceph', config: {} }]]) } as unknown as Parts[2],
     { isUsable: () => true, answerOf: async () => answer } as unknown as Parts[3],
-    { runningIn: () => new Set([1]), giveAway: async () => void given++ } as unknown as Parts[4],
+    { runningIn: () => new Set([1]), giveAway: async () => void given++, forget: () => undefined } as unknown as Parts[4],
     console as unknown as Parts[5],
   );
   await pools['round']();

@@ -80,6 +80,7 @@ export class SilentPools {
       else if (!this.silentSince.has(name)) this.silentSince.set(name, askedAtMs);
       else if (this.silentMs(name) >= thresholdMs) await this.giveAway(name);
     }
+    if (this.silentSince.size === 0) this.evacuation.forget();
   }
 
   private async giveAway(pool: string): Promise<void> {
