@@ -1,5 +1,5 @@
 /** Clients write to a service during its update, by a route, a published port and a forward. No confirmed write may be rolled back. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import * as http from 'node:http';
 import * as https from 'node:https';
@@ -9,11 +9,11 @@ import { TestDaemon } from '../fixtures/daemon.js';
 import { OciRegistry } from '../fixtures/oci-registry.js';
 import { until } from '../fixtures/until.js';
 
-jest.setTimeout(600_000);
+jest.setTimeout(300_000);
 
 const ADDRESS = '127.0.74.1';
-/** No interface has it. The host routes it to the stack's network, and the forward translates it before it leaves. */
-const FORWARD = '10.174.0.200';
+/** It is routed to the loopback interface, and the forward translates it. */
+const FORWARD = '10.174.1.1';
 const WAYS = {
   route: `https://${ADDRESS}`,
   port: `http://${ADDRESS}:18074`,
@@ -31,9 +31,13 @@ const apply = (): Promise<unknown> => daemon.incusInBackground(['apply', '-f', f
 const stored = (): string[] => incus('exec shop-web -- cat /data/orders').split('\n');
 const hasRules = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encoding: 'utf8' }).includes('gated_');
 
-const SERVER = `mkdir -p /www/cgi-bin; cd /www
-printf '#!/bin/sh\\necho $$QUERY_STRING >>/data/orders; echo; echo stored' >cgi-bin/order; chmod +x cgi-bin/order
-exec httpd -f -h /www`;
+const SERVER = String.raw`mkdir -p /www/cgi-bin; cd /www
+cat >cgi-bin/order <<'END'
+#!/bin/sh
+echo $$QUERY_STRING >>/data/orders
+printf 'Content-Length: 6\r\n\r\nstored'
+END
+chmod +x cgi-bin/order; exec httpd -f -h /www`;
 
 /** The web service always works. @param job What a later service does, which first calls the port that the host publishes. */
 function describeShop(version: number, job: string): void {
@@ -82,7 +86,7 @@ async function expectNoLoss(work: () => Promise<unknown>): Promise<void> {
       if (id !== undefined) confirmed.push(id);
       return wasOver && id !== undefined;
     };
-    return until(isLast, 50_000, `the ${way} to confirm orders`, 200);
+    return until(isLast, 25_000, `the ${way} to confirm orders`, 200);
   });
   await Promise.all([work().finally(() => (hasEnded = true)), ...clients]);
   const all = stored();
@@ -100,6 +104,7 @@ beforeAll(async () => {
   describeShop(1, 'true');
   incus('apply --set shop -f', file());
   const network = incus('config device get shop-web eth0 network');
+  execFileSync('ip', ['route', 'replace', `${FORWARD}/32`, 'dev', 'lo']);
   incus(`network forward create ${network} ${FORWARD} target_address=10.174.0.9`);
 });
 
@@ -107,6 +112,7 @@ afterAll(async () => {
   daemon.incus(['stack', 'down', 'shop', '--volumes', '--yes'], { client: 'ours' });
   await daemon.dispose();
   await registry.stop();
+  spawnSync('ip', ['route', 'delete', `${FORWARD}/32`, 'dev', 'lo']);
 });
 
 const version = (): string => incus('config get shop-web environment.VERSION');
@@ -121,13 +127,14 @@ test('the recovery of an update takes back no order that came while the daemon w
   describeShop(2, 'touch /called; sleep 9999');
   await expectNoLoss(async () => {
     const applied = apply();
-    const hasCalled = async (): Promise<boolean> => (await daemon.incusInBackground(['exec', 'shop-job', '--', 'test', '-e', '/called'])) === 0;
+    const hasCalled = async (): Promise<boolean> =>
+      (await daemon.incusInBackground(['exec', 'shop-job', '--', 'test', '-e', '/called'])) === 0;
     await until(hasCalled, 30_000, 'the job to reach the port', 500);
     await daemon.crash();
     await applied;
     expect(await Promise.all((Object.keys(WAYS) as Way[]).map(order))).toEqual([undefined, undefined, undefined]);
     await daemon.launch();
-    await until(() => incus('stack list -f csv').includes('RUNNING'), 30_000, 'the recovery', 1_000);
+    await until(() => !/CHANGING|INTERRUPTED/.test(incus('stack list -f csv')), 30_000, 'the recovery', 1_000);
   });
   expect(version()).toBe('1');
 });

@@ -227,7 +227,12 @@ export const SUITES = [
     [...INSTANCES, ...NETWORKS, ...CLIENTS, ...daemon('stacks/apply/ stacks/')],
     'stack servers',
   ),
-  slow('release/stack-updates', release('compose-corpus. stack-updates.'), [...INSTANCES, ...NETWORKS, ...CLIENTS, ...daemon('stacks/')]),
+  slow('release/stack-updates', release('compose-corpus. stack-updates. stack-gates.'), [
+    ...INSTANCES,
+    ...NETWORKS,
+    ...CLIENTS,
+    ...daemon('stacks/'),
+  ]),
   slow('release/reverse-proxy', release('reverse-proxy.'), [...CONSOLE, 'docs/access/reverse-proxy.md'], 'stack servers'),
   forRelease('routes', 'route', drivers('haproxy/ acme/'), daemon('ingress/ cluster/acme/ protection/'), NETWORKS, [
     'test/bench/availability/',
