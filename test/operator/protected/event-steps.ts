@@ -1,12 +1,14 @@
 /** Backups, restores, evacuations and failovers. They prove what the status has said. */
 import assert from 'node:assert/strict';
+import { messageOf } from '@incus/base/fault.js';
 import { powerOff } from '../../fixtures/fence.js';
-import { untilIdle } from '../disturb.js';
+import { disturb, untilIdle } from '../disturb.js';
 import { MEMBERS, REPOSITORY } from '../world.js';
 import type { ProtectedStack, ProtectedSteps } from './protected-stack.js';
-import { instanceOf } from './stack-file.js';
+import { instanceOf, withNextRelease } from './stack-file.js';
 
 const FAILOVER_MS = 30_000;
+const KILL_MS = [100, 300, 600, 1_000, 1_500, 2_500, 4_000];
 
 const syncReplicas = (stack: ProtectedStack): Promise<string> =>
   stack.incus(...stack.file.map((one) => `replication sync ${instanceOf(one)}`));
@@ -25,8 +27,42 @@ async function cutPower(stack: ProtectedStack): Promise<void> {
     FAILOVER_MS,
   );
   await cluster.daemon(lost).launch();
-  await untilIdle(cluster, MEMBERS);
-  await stack.eventually('the rescue', async () => assert.equal(await cluster.count(stack.via, "replicas WHERE state <> 'copy'"), 0));
+  await untilRecovered(stack);
+}
+
+async function untilRecovered(stack: ProtectedStack): Promise<void> {
+  const untilNo = (rows: string): Promise<void> =>
+    stack.eventually(`no ${rows}`, async () => assert.equal(await stack.cluster.count(stack.via, rows), 0), FAILOVER_MS);
+  await untilNo('workflows');
+  await untilIdle(stack.cluster, MEMBERS);
+  await untilNo("replicas WHERE state <> 'copy'");
+}
+
+/** Kills a daemon, and starts it again. The command may fail. A slow start leads to a failover, so the replicas get all data first. */
+async function killDuring(stack: ProtectedStack, command: () => Promise<unknown>): Promise<void> {
+  const { random } = stack;
+  await syncReplicas(stack);
+  const kill = {
+    member: random.pick([stack.member, stack.via, stack.otherMember]),
+    signal: 'SIGKILL',
+    afterMs: random.pick(KILL_MS),
+  } as const;
+  stack.script.push(`# ${kill.member} is killed after ${kill.afterMs} ms`);
+  const ended = command().catch((error: unknown) => stack.script.push(`  ${messageOf(error)}`));
+  await Promise.all([disturb(stack.cluster, kill, ended), ended]);
+  await untilRecovered(stack);
+}
+
+/** The stack must run one of the two versions by itself, and take the update afterwards. */
+async function killDuringUpdate(stack: ProtectedStack): Promise<void> {
+  const [former, newer] = [stack.file, withNextRelease(stack.file)];
+  await killDuring(stack, () => stack.apply(newer));
+  const runs = (file: typeof former): Promise<unknown> => {
+    stack.content = { ...stack.content, file };
+    return stack.requireRunning();
+  };
+  await stack.eventually('one version to run', () => runs(former).catch(() => runs(newer)));
+  await stack.apply(newer);
 }
 
 /** The backup may be from before any number of steps. Volumes that it lacks keep their data. */
@@ -70,6 +106,8 @@ export const EVENT_STEPS: ProtectedSteps = {
     },
   ],
   'fail a stack over by hand': [3, (stack) => stack.incus(`replication failover ${stack.anyInstance}`)],
+  'kill a member during an update': [1, killDuringUpdate],
+  'kill a member during a move': [1, (stack) => killDuring(stack, () => stack.incus(`stack move shop --target ${stack.otherMember}`))],
   'cut the power of a stack': [1, (stack) => syncReplicas(stack).then(() => cutPower(stack))],
   'cut the power right after an update': [
     0.5,

@@ -11,10 +11,12 @@ import { LOCAL_POOLS, MEMBERS, REPOSITORY } from '../world.js';
 import { policyOf, requireProtection, SCHEDULE } from './protection-rule.js';
 import { composeText, type FileVolume, instanceOf, newVolume, type StackFile, volumesOf } from './stack-file.js';
 import { buildIn } from './stack-images.js';
+import { addressCommands, placeOf, requireAddresses } from './stack-address.js';
 
 /** `until` waits five times as long. */
 const WAIT_MS = 10_000;
-const LOOK_MS = 100;
+/** Each look costs the members several reads through the log, and a failover takes half a minute. */
+const LOOK_MS = 500;
 
 /** What a rollback or a restore brings back. */
 export interface Content {
@@ -35,6 +37,7 @@ export class ProtectedStack {
   via: string = MEMBERS[0];
   private policy: ConfigMap = {};
   private names = 0;
+  private hasAddresses = false;
 
   constructor(
     readonly cluster: OperatedCluster,
@@ -120,14 +123,21 @@ export class ProtectedStack {
     this.policy = { ...policy, 'backups.repository': REPOSITORY, 'backups.schedule': SCHEDULE };
   }
 
+  async addAddresses(): Promise<void> {
+    await this.incus(...addressCommands(await placeOf(this.cluster, this.via, instanceOf(this.file[0]))));
+    this.hasAddresses = true;
+  }
+
   async backUp(command = `backup create ${REPOSITORY} --stack shop`): Promise<Content> {
     await this.incus(command);
     return (this.backup = this.content);
   }
 
-  /** The stack runs whole on one member, is protected no less, and has its content. It then gets new data. */
+  /** The stack runs whole on one member, is protected no less, and has its content and addresses. It then gets new data. */
   async check(): Promise<void> {
     await this.untilProtected();
+    if (this.hasAddresses)
+      await requireAddresses(this.cluster.api(this.via), await placeOf(this.cluster, this.via, instanceOf(this.file[0])));
     this.checkContent();
   }
 
