@@ -230,3 +230,15 @@ test('plain jest adds up the coverage of test files that share a module, and lea
   expect(stdout).toMatch(/source\.ts .*\| +66\.66 .*\| 9-10 /);
   expect(status).toBe(0);
 });
+
+testIf(isDebianRoot && canMakeNamespaces(), 'needs root with namespaces')('only the long simulation runs beside the upgrade', () => {
+  const meets = (other: string): string => `test('meets', async () => {
+    const { existsSync } = await import('node:fs');
+    while (!existsSync('${other}.log')) await new Promise((resolve) => setTimeout(resolve, 20));
+    expect(existsSync('ended')).toBe(true);
+  });`;
+  addTest('test/simulation', 'short', `test('ends', () => appendFileSync('ended', ''));`);
+  addTest('test/simulation/machines', 'machines', meets('cluster-upgrade-previous'));
+  addTest('test/system', 'cluster-upgrade-previous', meets('machines'));
+  expect(node('tools/test.mjs', '--only', 'simulation,system/upgrade').stdout).toMatch(/\n3 passed, 0 failed\n$/);
+});
