@@ -1,14 +1,17 @@
 /** The protection and the member of a Compose stack, in a cluster with fake drivers. */
-import { mkdtempSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import type { NetworkForward } from '@incus/api/networks/network-forward.js';
 import type { CommandResult } from '../fixtures/daemon.js';
 import { FakeCluster } from '../fixtures/fake-cluster.js';
+import { quickRepository } from '../fixtures/restic-repository.js';
 import { until } from '../fixtures/until.js';
 
 jest.setTimeout(180_000);
 
+const repository = mkdtempSync(join(tmpdir(), 'incus-ts-stack-repository-'));
 let cluster: FakeCluster;
 
 const run = (line: string): CommandResult => cluster.member(1).incus(line.split(' '), { client: 'ours' });
@@ -40,12 +43,16 @@ beforeAll(async () => {
   ok('profile device add default root disk path=/ pool=default');
   const password = join(cluster.member(1).dir, 'password');
   writeFileSync(password, 'secret\n');
-  ok(`backup repository create offsite ${join(cluster.member(1).dir, '..', 'repository')} --password-file ${password}`);
+  await quickRepository(repository, 'secret');
+  ok(`backup repository create offsite ${repository} --password-file ${password}`);
 });
 
 afterEach(() => void ok('stack down shop --volumes --yes'));
 
-afterAll(() => cluster.dispose());
+afterAll(async () => {
+  await cluster.dispose();
+  rmSync(repository, { recursive: true });
+});
 
 test('services without placement keys stay together, and come up beside their volume', () => {
   apply('cache', 'db', 'web');
