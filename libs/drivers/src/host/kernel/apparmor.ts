@@ -4,7 +4,8 @@ import { Fault } from '@incus/base/fault.js';
 import { findProgram } from '../programs/find-program.js';
 import { ifPresent, isPresent } from '../files/if-present.js';
 import { installAdvice } from '../programs/packages.js';
-import { NOBODY, run } from '../programs/process.js';
+import { NOBODY } from '../programs/confinement.js';
+import { run } from '../programs/process.js';
 import { mkdir, open, readFile, rmdir, stat, writeFile } from '../lanes/files.js';
 
 const KERNEL = '/sys/kernel/security/apparmor';

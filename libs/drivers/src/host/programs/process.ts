@@ -67,8 +67,6 @@ export const guard = new GroupGuard();
 export const brokers: Record<'own' | 'outside', ProcessBroker | undefined> = { own: undefined, outside: undefined };
 export const sandbox = new Sandbox(run);
 
-export { NOBODY };
-
 /** A program just started, by either way. Streams not asked for are /dev/null. */
 interface Launched {
   readonly pid: number;

@@ -3,7 +3,7 @@ import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import { invalid, messageOf } from '@incus/base/fault.js';
 import { findProgram } from '../../host/programs/find-program.js';
-import { NOBODY } from '../../host/programs/process.js';
+import { NOBODY } from '../../host/programs/confinement.js';
 import { chmod, chown, stat } from '../../host/lanes/files.js';
 import { CHUNK_BYTES, type PackedFile, readPacked, startOnPacked } from './arriving-file.js';
 import { detectPacking, isLzo, knownPacking, readMagic } from './compression.js';

@@ -1,7 +1,7 @@
 /** Conversions between disk files and the raw disks of volumes. */
 import { basename, dirname } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { NOBODY } from '../../host/programs/process.js';
+import { NOBODY } from '../../host/programs/confinement.js';
 import { bytesOfDisk, type VolumeDisk } from '../../disk/disk-file.js';
 import { chmod, chown, lstat, readFile, rm, writeFile } from '../../host/lanes/files.js';
 import { type CheckedDisk, checkDisk } from './disk-check.js';

@@ -3,7 +3,7 @@ import { isTrue, isTrueOrEmpty } from '@incus/api/values/go-text.js';
 import { isWindows } from '@incus/api/instances/vm-hardware.js';
 import { ifPresent, isPresent } from '../../../host/files/if-present.js';
 import { allEnded } from '../../../host/programs/all-ended.js';
-import { NOBODY } from '../../../host/programs/process.js';
+import { NOBODY } from '../../../host/programs/confinement.js';
 import { ConfinedTree } from '../../../image/archive/confined-tree.js';
 import { installAgent, isImportedGuest } from '../../../image/foreign/imported-guest.js';
 import type { VmSpec } from '../../spec/instance-spec.js';

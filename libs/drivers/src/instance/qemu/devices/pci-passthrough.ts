@@ -7,7 +7,7 @@ import { ifPresent } from '../../../host/files/if-present.js';
 import { findGpuCards, longAddress } from '../../../host/devices/gpu-cards.js';
 import { type PciFunction, PciFunctions, type PciKernel } from '../../../host/devices/pci-functions.js';
 import { readRecord, writeRecord } from '../../../host/files/record-file.js';
-import { NOBODY } from '../../../host/programs/process.js';
+import { NOBODY } from '../../../host/programs/confinement.js';
 import { PCI_DEVICES } from '../../../host/resources/pci.js';
 import { pciAddress, SysTree } from '../../../host/resources/sys-tree.js';
 import { SharedLock } from '../../../host/shared-lock.js';

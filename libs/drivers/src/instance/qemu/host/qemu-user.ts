@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { NOBODY } from '../../../host/programs/process.js';
+import { NOBODY } from '../../../host/programs/confinement.js';
 import { lchown, readdir } from '../../../host/lanes/files.js';
 
 /** The user and group of QEMU once it has opened its files. */
