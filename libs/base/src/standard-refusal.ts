@@ -85,3 +85,17 @@ export function standardRefusalOf(error: Error): StandardRefusal | undefined {
   const { cause } = error;
   return own ?? (cause instanceof Error && firstLine(error).includes(firstLine(cause)) ? standardRefusalOf(cause) : undefined);
 }
+
+/** The field with which an error keeps its refusal between members. Earlier releases neither send nor read it. */
+export interface Relayed {
+  readonly x_refusal?: string | undefined;
+}
+
+export function relayedRefusal(error: unknown): Relayed {
+  const refusal = error instanceof Error ? standardRefusalOf(error) : undefined;
+  return refusal === undefined ? {} : { x_refusal: refusal };
+}
+
+/** For the `detail` of the Fault on the receiving member. A later release may send a refusal that this one does not know. */
+export const receivedRefusal = ({ x_refusal }: Relayed): { readonly refusal?: string } =>
+  typeof x_refusal === 'string' ? { refusal: x_refusal } : {};

@@ -23,7 +23,6 @@ const TEXTS: readonly (readonly [text: RegExp, code: HintCode])[] = [
   [/Profile not found|Requested profile/, 'no-profile'],
   [/^Alias \S+ doesn't exist/, 'unknown-alias'],
   [/^Command not found/, 'no-program'],
-  [/^Invalid (source|target|path) /, 'instance-path'],
   [/^Failed to write .*file does not exist/, 'no-guest-directory'],
   [/file does not exist/, 'no-guest-file'],
   [/: is a directory/, 'directory'],

@@ -18,3 +18,9 @@ test('a hint follows the code in any wording, also through an error that repeats
 test("a server's text gets its hint without a code", async () => {
   expect(await commandsFor(new Error("This server isn't part of a cluster"))).toEqual(['incus cluster enable NAME']);
 });
+
+test("a forward's invalid target gets no hint about paths", async () => {
+  const command = await COMMANDS.find(({ name }) => name === 'network')!.load();
+  const error = new Error('Invalid target address in port specification 0');
+  expect(hintsFor(error, error.message, { names: ['network'], command, argv: [] }).map(({ label }) => label)).toEqual(['Help']);
+});

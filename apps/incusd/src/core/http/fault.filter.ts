@@ -3,6 +3,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { Fault, isEveryday, type FaultKind, publicMessageOn } from '@incus/base/fault.js';
 import { InvariantError } from '@incus/base/invariant.js';
 import type { Remedy } from '@incus/base/remedy.js';
+import { relayedRefusal } from '@incus/base/standard-refusal.js';
 import { errorEnvelope } from '@incus/api/values/envelope.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Log } from '../log.js';
@@ -86,12 +87,10 @@ export class FaultFilter implements ExceptionFilter {
     if (answer.status >= 500 && !isExpected)
       this.log.error({ err: error, method: request.method, url: withoutSecrets(request.url) }, 'request failed');
     if (error instanceof InvariantError) process.emit('uncaughtException', error);
-    if (!reply.sent && !reply.raw.headersSent)
-      sendError(
-        reply,
-        answer.status,
-        answer.message,
-        remedyFor(error, { url: request.url, caller: request.caller ?? undefined, store: this.store }),
-      );
+    if (reply.sent || reply.raw.headersSent) return;
+    const remedy = remedyFor(error, { url: request.url, caller: request.caller ?? undefined, store: this.store });
+    // Only the member that asks knows the client's request, on which the remedy depends.
+    const refusal = request.url.startsWith('/internal/') ? relayedRefusal(error) : {};
+    sendError(reply, answer.status, answer.message, { ...remedy, ...refusal });
   }
 }

@@ -6,6 +6,7 @@ import { createSecureContext, type SecureContext, type TLSSocket } from 'node:tl
 import { WebSocket } from 'ws';
 import { Fault } from '@incus/base/fault.js';
 import { withoutBrackets } from '@incus/base/host-port.js';
+import { receivedRefusal, type Relayed } from '@incus/base/standard-refusal.js';
 import { codeOfStatus } from '@incus/client/api-error.js';
 import { mendedBy, type Remedy } from '@incus/base/remedy.js';
 import { clock } from '../clock.js';
@@ -241,7 +242,7 @@ async function readText(response: IncomingMessage): Promise<string> {
   return Buffer.concat(chunks).toString('utf8');
 }
 
-interface Envelope extends Remedy {
+interface Envelope extends Remedy, Relayed {
   readonly metadata?: unknown;
   readonly error?: unknown;
   readonly error_code?: unknown;
@@ -265,4 +266,7 @@ function parse(text: string): Envelope {
 }
 
 const faultOf = (status: number, { error, ...remedy }: Envelope): Fault =>
-  new Fault(codeOfStatus(status), typeof error === 'string' ? error : `The member returned status ${status}`, mendedBy(remedy));
+  new Fault(codeOfStatus(status), typeof error === 'string' ? error : `The member returned status ${status}`, {
+    ...mendedBy(remedy),
+    ...receivedRefusal(remedy),
+  });

@@ -1,5 +1,6 @@
 /** With `use_devicesfile=1`, the default of RHEL and Fedora, LVM sees only the devices that its devices file lists. */
 import { join } from 'node:path';
+import { because } from '@incus/base/refusal.js';
 import { runOk } from '../programs/programs.js';
 import { isPresent } from '../../host/lanes/files.js';
 
@@ -25,3 +26,6 @@ export async function unlistDevice(device: string): Promise<void> {
 /** For a message about a missing group. The daemon does not look for it on devices that the operator has left out. */
 export const devicesFileAdvice = async (group: string): Promise<string> =>
   (await isInUse()) ? `. LVM sees only the disks in its devices file: run "vgimportdevices ${group}", or "lvmdevices --adddev DISK"` : '';
+
+/** The `detail` of such a message. */
+export const MISSING_GROUP = because('not-found', '', { label: 'List the volume groups, as root on the server', command: 'vgs' });

@@ -29,7 +29,7 @@ import { disksOf, inSnapshots, makeFolders, STAGING } from '../layout/volume-lay
 import { rm, rmdir, truncate } from '../../host/lanes/files.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { matching } from '../trees/matching.js';
-import { devicesFileAdvice, listDevice, unlistDevice } from './devices-file.js';
+import { devicesFileAdvice, listDevice, unlistDevice, MISSING_GROUP } from './devices-file.js';
 import { dependentsOf, foreignSnapshot } from './foreign-snapshots.js';
 import {
   changeVolumes,
@@ -228,7 +228,7 @@ async function takeGroup(pool: PoolSpec, undo: Undo): Promise<void> {
     throw invalid('Cannot specify lvm.metadata_size when using an existing volume group');
   const tags = await tagsOf(group);
   if (tags === undefined)
-    throw invalid(`The requested volume group ${quote(group)} does not exist${await devicesFileAdvice(group)}`, coded('missing group'));
+    throw invalid(`The requested volume group ${quote(group)} does not exist${await devicesFileAdvice(group)}`, MISSING_GROUP);
   const volumes = await listVolumesOf(group);
   const hasThinPool = isThin(pool) && volumes.some(({ name }) => name === thinPoolOf(pool));
   if (!isTrue(pool.config['lvm.vg.force_reuse'])) {
@@ -251,7 +251,7 @@ async function claimVolumes(pool: PoolSpec, onProblem: OnProblem): Promise<OwnVo
   // The devices file lacks a loop file that is older than it, or that has moved here.
   if (tags === undefined && device !== undefined) tags = await listDevice(device).then(() => tagsOf(group));
   if (tags === undefined)
-    throw new Fault('unavailable', `Volume group ${quote(group)} not found${await devicesFileAdvice(group)}`, coded('missing group'));
+    throw new Fault('unavailable', `Volume group ${quote(group)} not found${await devicesFileAdvice(group)}`, MISSING_GROUP);
   // One that comes from stock Incus has no label yet.
   if (!tags.includes(owner)) await lvm('vgchange', '--addtag', owner, group);
   const volumes = await listVolumesOf(group);

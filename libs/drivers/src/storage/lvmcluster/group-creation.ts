@@ -4,7 +4,7 @@ import { invalid, messageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import { isBlockDevice, sourceOf, wipeDisk } from '../block/loop-file.js';
-import { devicesFileAdvice, listDevice } from '../lvm/devices-file.js';
+import { devicesFileAdvice, listDevice, MISSING_GROUP } from '../lvm/devices-file.js';
 import type { PoolSpec } from '../contract/specs.js';
 import { groupOf, hasOtherOwner, listVolumesOf, lvm, ownerOf, sizeOption, USED } from '../lvm/logical-volumes.js';
 import { run, runOk } from '../programs/programs.js';
@@ -78,7 +78,7 @@ async function requireFree(pool: PoolSpec, group: Group): Promise<void> {
 async function freeDevice(pool: PoolSpec, groups: readonly Group[]): Promise<string> {
   const source = sourceOf(pool);
   if (!isAbsolute(source))
-    throw invalid(`The requested volume group ${quote(source)} does not exist${await devicesFileAdvice(source)}`, coded('missing group'));
+    throw invalid(`The requested volume group ${quote(source)} does not exist${await devicesFileAdvice(source)}`, MISSING_GROUP);
   if (!(await isBlockDevice(source))) throw invalid(`${quote(source)} is not a block device`);
   const node = await realpath(source);
   const user = groups.find(({ devices }) => devices.includes(node));

@@ -1,7 +1,6 @@
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
-import { coded } from '@incus/base/standard-refusal.js';
-import { devicesFileAdvice } from '../lvm/devices-file.js';
+import { devicesFileAdvice, MISSING_GROUP } from '../lvm/devices-file.js';
 import { runWithin } from '../programs/programs.js';
 import { isPresent, realpath } from '../../host/lanes/files.js';
 
@@ -54,7 +53,7 @@ export async function requireSharedGroup(name: string): Promise<Group> {
     throw new Fault(
       'unavailable',
       `Volume group ${quote(name)} not found. Check that this server sees the shared disk${await devicesFileAdvice(name)}`,
-      coded('missing group'),
+      MISSING_GROUP,
     );
   if (!group.isShared) throw new Fault('unavailable', notShared(name));
   return group;

@@ -38,7 +38,7 @@ const TEXTS: readonly (readonly [text: RegExp, refusal: StandardRefusal])[] = [
   [/Instance not found$/, 'no-instance'],
 ];
 
-/** The longest first: a "cluster group" is no "group". */
+/** The longest first: a "cluster group" is no "group". Nor is a "volume group". */
 const NOUNS = KINDS.flatMap(({ nouns }) => nouns).sort((one, other) => other.length - one.length);
 
 function missingObject(text: string): StandardRefusal | undefined {
@@ -46,7 +46,7 @@ function missingObject(text: string): StandardRefusal | undefined {
     .toLowerCase()
     .replaceAll('_', ' ')
     .replaceAll(/ (""|[^ /]+\/\S+)/g, '');
-  const noun = NOUNS.find((one) => new RegExp(`\\b${one} (not found|doesn't exist|does not exist)`, 'i').test(words));
+  const noun = NOUNS.find((one) => new RegExp(`\\b(?<!volume )${one} (not found|doesn't exist|does not exist)`, 'i').test(words));
   return noun && `missing ${noun}`;
 }
 

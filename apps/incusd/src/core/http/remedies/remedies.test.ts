@@ -6,6 +6,7 @@ import { coded } from '@incus/base/standard-refusal.js';
 import { overQuota } from '@incus/api/projects/project-remedies.js';
 import { DaemonSlice, type TlsClient } from '../../../../../../test/fixtures/daemon-slice.js';
 import { type Caller, daemonIn } from '../../access/caller.js';
+import { FaultFilter } from '../fault.filter.js';
 import { remedyFor } from './remedy-for.js';
 
 const EMPTY = { source: { type: 'none' } };
@@ -84,6 +85,21 @@ test('a remedy follows the code in any wording, also through an error that repea
   expect(remedyFor(invalid('Instance is frozen', coded('missing profile')), { url }).x_actions).toMatchObject([
     { command: 'incus profile list' },
   ]);
+});
+
+test('only a call between members names its refusal', () => {
+  const sent = (url: string): unknown => {
+    let body = '';
+    const reply = { raw: {}, status: () => reply, header: () => reply, send: (bytes: Buffer) => (body = bytes.toString()) };
+    new FaultFilter({} as never).answer(invalid('Somebody has it', coded('in-use')), { url } as never, reply as never);
+    return JSON.parse(body);
+  };
+  expect(sent('/internal/call')).toMatchObject({ x_code: 'in-use', x_refusal: 'in-use' });
+  expect(sent('/1.0/profiles/web')).not.toHaveProperty('x_refusal');
+});
+
+test('a missing volume group is no missing group of users', () => {
+  expect(remedyFor(invalid('Volume group "vg" not found'), { url: '/1.0/storage-pools' })).toEqual({ x_code: 'invalid' });
 });
 
 test('an unknown route has a code', async () => {

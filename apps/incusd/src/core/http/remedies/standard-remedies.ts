@@ -95,6 +95,8 @@ function listOfMissing(refusal: Missing, subject: Subject): Remedy | undefined {
 
 export function standardRemedy(refusal: StandardRefusal, subject: Subject): Remedy | undefined {
   if (isMissing(refusal)) return listOfMissing(refusal, subject);
+  // A member of a later release has named it.
+  if (!Object.hasOwn(REMEDIES, refusal)) return undefined;
   const [cause, field, advice] = REMEDIES[refusal];
   return because(cause, field, ...advice(subject)).remedy;
 }

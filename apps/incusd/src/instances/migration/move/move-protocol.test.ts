@@ -1,9 +1,12 @@
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { invalid } from '@incus/base/fault.js';
+import { coded } from '@incus/base/standard-refusal.js';
 import { sendDocument } from '@incus/drivers/storage/transport/channel.js';
 import { WebSocket, WebSocketServer } from 'ws';
-import { refusalAfterFailure } from './move-protocol.js';
+import { receiveArrival, refusalAfterFailure, refusalOf } from './move-protocol.js';
+import { remedyFor } from '../../../core/http/remedies/remedy-for.js';
 import { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
 
 let server: WebSocketServer;
@@ -46,4 +49,14 @@ test('the refusal of a target that fails before the transfer is found in place o
 test('a closed connection yields no refusal', async () => {
   target.close();
   expect(await refusalAfterFailure(source)).toBeUndefined();
+});
+
+test("a target's refusal keeps its code in any wording, and an unknown one has none", async () => {
+  const remedyAfter = async (document: object): Promise<unknown> => {
+    await sendDocument(target, document);
+    return receiveArrival(source).catch((error: unknown) => remedyFor(error, { url: '/1.0/instances/web' }));
+  };
+  const refusal = refusalOf(invalid('It is off', coded('instance-stopped')));
+  expect(await remedyAfter(refusal)).toMatchObject({ x_code: 'instance-stopped', x_actions: [{ command: 'incus start web' }] });
+  expect(await remedyAfter({ ...refusal, x_refusal: 'of-a-later-release' })).toEqual({ x_code: 'invalid' });
 });

@@ -4,6 +4,7 @@ import { receiveDocument } from '@incus/drivers/storage/transport/channel.js';
 import type { Channel } from '@incus/drivers/storage/transport/channel.js';
 import type { TransferType } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { mendedBy, type Remedy, remedyOf } from '@incus/base/remedy.js';
+import { receivedRefusal, type Relayed, relayedRefusal } from '@incus/base/standard-refusal.js';
 import { within } from '@incus/base/within.js';
 
 /**
@@ -27,15 +28,27 @@ export const OfferSchema = z.object({
 });
 export type Offer = z.infer<typeof OfferSchema>;
 
-const refusal = { error: z.string().optional(), kind: z.string().optional(), remedy: z.custom<Remedy>().optional() };
+const refusal = {
+  error: z.string().optional(),
+  kind: z.string().optional(),
+  remedy: z.custom<Remedy>().optional(),
+  x_refusal: z.string().optional(),
+};
 /** Older members do not send `live`, and would treat the volume as that of a stopped instance. */
 const AcceptanceSchema = z.object({ ...refusal, type: transferType.optional(), live: z.boolean().optional() });
 const ArrivalSchema = z.object({ ...refusal, changes: z.record(z.string(), z.string()).optional() });
 
-export const refusalOf = (error: unknown): { readonly error: string; readonly kind: FaultKind; readonly remedy: Remedy } => ({
+interface Refusal extends Relayed {
+  readonly error: string;
+  readonly kind: FaultKind;
+  readonly remedy: Remedy;
+}
+
+export const refusalOf = (error: unknown): Refusal => ({
   error: publicMessageOf(error),
   kind: error instanceof Fault ? error.kind : 'internal',
   remedy: remedyOf(error),
+  ...relayedRefusal(error),
 });
 
 /** @throws Fault with the target's refusal */
@@ -77,9 +90,10 @@ function refusalIn(text: string): Fault | undefined {
   }
 }
 
-function refusalOfTarget(document: unknown): Fault | undefined {
-  const { error, kind, remedy = {} } = ArrivalSchema.safeParse(document).data ?? {};
-  return error === undefined ? undefined : new Fault((kind ?? 'internal') as FaultKind, error, mendedBy(remedy));
+export function refusalOfTarget(document: unknown): Fault | undefined {
+  const { error, kind, remedy = {}, ...rest } = ArrivalSchema.safeParse(document).data ?? {};
+  if (error === undefined) return undefined;
+  return new Fault((kind ?? 'internal') as FaultKind, error, { ...mendedBy(remedy), ...receivedRefusal(rest) });
 }
 
 function throwRefusal(document: unknown): void {

@@ -1,10 +1,10 @@
-import { Fault, type FaultKind, faultFrom, messageOf } from '@incus/base/fault.js';
+import { Fault, faultFrom, messageOf } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { ReplicaOrder } from '@incus/drivers/storage/contract/replicas.js';
 import { receiveDocument, sendDocument } from '@incus/drivers/storage/transport/channel.js';
 import { clock } from '../../../core/clock.js';
-import { refusalAfterFailure } from '../../../instances/migration/move/move-protocol.js';
+import { refusalAfterFailure, refusalOfTarget } from '../../../instances/migration/move/move-protocol.js';
 import { watchPeer } from '../../../instances/migration/move/peer-watch.js';
 import type { Peers } from '../../../core/member/peers.js';
 import { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
@@ -113,9 +113,9 @@ export class ReplicaLink {
 
   private async answer(): Promise<Answer> {
     const received = await receiveDocument(this.channel).catch((error: unknown) => this.fail(error));
-    const { error, kind = 'internal', ...answer } = received as Answer & { readonly error?: string; readonly kind?: FaultKind };
-    if (error !== undefined) throw faultFrom(`Cluster member "${this.target.name}"`, new Fault(kind, error));
-    return answer;
+    const refusal = refusalOfTarget(received);
+    if (refusal !== undefined) throw faultFrom(`Cluster member "${this.target.name}"`, refusal);
+    return received as Answer;
   }
 
   /** When the receiver gives up, the sender only sees a broken pipe. */
