@@ -95,8 +95,8 @@ struct task {
 unsigned long long task_start_time(pid_t pid);
 /* Writes "PID START-TIME" of this process into a file, or fail(). */
 void task_record_self(const char *path);
-/* The same for a process that must go on, also with a full disk. */
-bool task_try_record_self(const char *path);
+/* The same for any process. Returns false on failure. */
+bool task_record(const char *path, pid_t pid);
 /* Opens the process; errno is ESRCH when it is gone or another one took its number. */
 int task_open(struct task *task, pid_t pid, unsigned long long start_time);
 /* Returns -1 if the process has ended: /proc/PID may then have shown a different one. */
@@ -197,8 +197,9 @@ bool may_start(const char *run_dir, const char *key);
 void member_path(char *path, size_t size, const char *run_dir, const char *name);
 ssize_t member_read(const char *run_dir, const char *name, char *text, size_t size);
 
-/* hook.c: goes on in a child. The parent exits with 0 when that writes to the returned pipe, and with 1 if it ends before. */
-int hook_detach(void);
+/* Goes on in a child without other descriptors. The parent exits with 0 after report_ready(), and with 1 if the child ends before. */
+int go_to_background(void);
+void report_ready(int ready);
 
 /* init.c: the offsets in the order of an application container. The daemon and dhcp.c each set their byte to '1'. */
 enum { ORDER_STARTED, ORDER_NETWORK, ORDER_FIELDS };

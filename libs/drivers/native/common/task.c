@@ -13,6 +13,7 @@
 #include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "sidecar.h"
@@ -41,10 +42,10 @@ unsigned long long task_start_time(pid_t pid)
 	return start;
 }
 
-bool task_try_record_self(const char *path)
+bool task_record(const char *path, pid_t pid)
 {
 	int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-	bool is_written = fd >= 0 && dprintf(fd, "%d %llu\n", getpid(), task_start_time(getpid())) > 0;
+	bool is_written = fd >= 0 && dprintf(fd, "%d %llu\n", pid, task_start_time(pid)) > 0;
 
 	if (fd >= 0)
 		close(fd);
@@ -53,8 +54,36 @@ bool task_try_record_self(const char *path)
 
 void task_record_self(const char *path)
 {
-	if (!task_try_record_self(path))
+	if (!task_record(path, getpid()))
 		fail("write %s", path);
+}
+
+int go_to_background(void)
+{
+	int ends[2];
+	char done;
+
+	syscall(SYS_close_range, 3, ~0U, 0);
+	pid_t child = pipe2(ends, O_CLOEXEC) < 0 ? -1 : fork();
+
+	if (child < 0)
+		fail("fork");
+	close(ends[child == 0 ? 0 : 1]);
+	if (child == 0) {
+		setsid();
+		return ends[1];
+	}
+	if (read(ends[0], &done, 1) == 1)
+		exit(0);
+	waitpid(child, NULL, 0);
+	exit(1);
+}
+
+void report_ready(int ready)
+{
+	if (write_all(ready, "", 1) < 0)
+		exit(1);
+	close(ready);
 }
 
 int task_open(struct task *task, pid_t pid, unsigned long long start_time)

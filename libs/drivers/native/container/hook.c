@@ -134,23 +134,6 @@ static void await_helper(const char *run_dir, const char *key, const char *name)
 		poll(&(struct pollfd){ .fd = helper.pidfd, .events = POLLIN }, 1, DRAIN_WAIT_MS);
 }
 
-int hook_detach(void)
-{
-	int ends[2];
-	char done;
-
-	syscall(SYS_close_range, 3, ~0U, 0);
-	pid_t child = pipe2(ends, O_CLOEXEC) < 0 ? -1 : fork();
-
-	if (child < 0)
-		fail("fork");
-	close(ends[child == 0 ? 0 : 1]);
-	if (child > 0)
-		exit(read(ends[0], &done, 1) == 1 ? 0 : 1);
-	setsid();
-	return ends[1];
-}
-
 int command_hook(int argc, char **argv)
 {
 	const char *target = getenv("LXC_TARGET");

@@ -146,7 +146,7 @@ int command_output(int argc, char **argv)
 	}
 	pid_t pid = (pid_t)number_of(getenv("LXC_PID"), "LXC_PID");
 	struct log log = { .path = argv[LOG], .limit = number_of(argv[BYTES], "size"), .fd = -1, .queue = -1 };
-	int parent = hook_detach(), console = open_console(pid), null = open("/dev/null", O_RDWR | O_CLOEXEC);
+	int parent = go_to_background(), console = open_console(pid), null = open("/dev/null", O_RDWR | O_CLOEXEC);
 	/* Also for writing, so that it does not end while the container has it closed. */
 	int source = open(argv[PIPE], O_RDWR | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
 
@@ -156,9 +156,7 @@ int command_output(int argc, char **argv)
 	/* LXC reads these streams to their end. */
 	for (int stream = 0; stream <= 2; stream++)
 		dup2(null, stream);
-	if (write(parent, "", 1) != 1)
-		return 1;
-	close(parent);
+	report_ready(parent);
 	signal(SIGPIPE, SIG_IGN);
 	/* At a shutdown of the host, the command still writes after all processes got this. */
 	signal(SIGTERM, SIG_IGN);
@@ -167,7 +165,7 @@ int command_output(int argc, char **argv)
 	fork_writer(&log);
 	/* The reader was killed, and the writer goes on alone. */
 	if (getpid() != reader && task_check(&init) == 0)
-		task_try_record_self(argv[RECORD]);
+		task_record(argv[RECORD], getpid());
 	struct pollfd waits[] = { { .fd = init.pidfd, .events = POLLIN }, { .fd = source, .events = POLLIN } };
 
 	while (poll(waits, 2, -1) < 0 || waits[0].revents == 0)

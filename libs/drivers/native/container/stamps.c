@@ -128,14 +128,12 @@ int command_stamps(int argc, char **argv)
 		return 2;
 	}
 	pid_t pid = (pid_t)number_of(getenv("LXC_PID"), "LXC_PID");
-	int parent = hook_detach();
+	int parent = go_to_background();
 
 	if (chdir(argv[2]) < 0 || task_open(&init, pid, task_start_time(pid)) < 0)
 		fail("watch the output");
 	task_record_self(argv[3]);
-	if (write(parent, "", 1) != 1)
-		return 1;
-	close(parent);
+	report_ready(parent);
 	/* LXC reads these streams to their end. */
 	syscall(SYS_close_range, 0, 2, 0);
 	follow(&init);

@@ -357,7 +357,7 @@ int command_dhcp(int argc, char **argv)
 		return 2;
 	}
 	pid_t pid = (pid_t)number_of(getenv("LXC_PID"), "LXC_PID");
-	int parent = hook_detach(), log = open_file(argv[LOG], O_CREAT | O_TRUNC | O_APPEND);
+	int parent = go_to_background(), log = open_file(argv[LOG], O_CREAT | O_TRUNC | O_APPEND);
 
 	/* Whoever started it reads these streams to their end. */
 	for (int stream = 0; stream <= 2; stream++)
@@ -386,9 +386,7 @@ int command_dhcp(int argc, char **argv)
 	if (options.has_resolver)
 		dns_open(interfaces, interface_count, argv[SERVERS], options.names);
 	drop_privileges(&init, strdup(argv[RECORD]));
-	if (write(parent, "", 1) != 1)
-		fail("report the start");
-	close(parent);
+	report_ready(parent);
 	serve(&init, order, argv);
 	return 0;
 }

@@ -64,7 +64,7 @@ int command_thaw(int argc, char **argv)
 		return 2;
 	}
 	pid_t pid = (pid_t)number_of(argv[4], "process");
-	int ready = hook_detach();
+	int ready = go_to_background();
 
 	if (task_open(&daemon, pid, task_start_time(pid)) < 0)
 		fail("thaw: open the daemon");

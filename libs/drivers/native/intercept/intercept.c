@@ -297,15 +297,13 @@ static void open_container(char **argv)
 static void place_and_record(pid_t supervisor)
 {
 	char path[PATH_MAX];
-	int record;
 
 	for (char **group = container.cgroups; *group != NULL; group++) {
 		if (cgroup_join(*group, supervisor) < 0)
 			fail("join cgroup %s", *group);
 	}
 	snprintf(path, sizeof(path), "%s/intercept.pid", container.run_dir);
-	record = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-	if (record < 0 || dprintf(record, "%d %llu\n", supervisor, task_start_time(supervisor)) < 0)
+	if (!task_record(path, supervisor))
 		fail("write %s", path);
 }
 

@@ -345,9 +345,7 @@ static void __attribute__((noreturn)) relay(const struct task *task, int namespa
 	dup2(log, STDERR_FILENO);
 	close(log);
 	complain("Status: Started");
-	if (write_all(ready, "r", 1) < 0)
-		exit(1);
-	close(ready);
+	report_ready(ready);
 	relay_run();
 }
 
@@ -402,7 +400,6 @@ static void __attribute__((noreturn)) keep(char **argv, const struct task *task,
 
 	if (fds == NULL || namespaces < 0)
 		fail("instance is not running");
-	setsid();
 	if (chdir("/") < 0)
 		fail("enter /");
 	allow_many_descriptors();
@@ -443,28 +440,15 @@ static void __attribute__((noreturn)) keep(char **argv, const struct task *task,
 int command_proxy(int argc, char **argv)
 {
 	struct task task;
-	int ready[2], status;
-	char byte;
-	pid_t keeper;
 
 	errno = 0;
 	if (argc != 10) {
 		complain("usage: proxy RECORD LOG PID START-TIME BIND LISTEN CONNECT OPTIONS");
 		return 2;
 	}
+	int ready = go_to_background();
+
 	if (task_open(&task, (pid_t)number_of(argv[4], "pid"), strtoull(argv[5], NULL, 10)) < 0)
 		fail("instance is not running");
-	if (pipe2(ready, O_CLOEXEC) < 0 || (keeper = fork()) < 0)
-		fail("fork");
-	if (keeper == 0) {
-		close(ready[0]);
-		keep(argv, &task, ready[1]);
-	}
-	close(ready[1]);
-	if (read(ready[0], &byte, 1) == 1)
-		return 0;
-	/* Whichever process stumbled has said over what, and nothing of it is left once the keeper is gone. */
-	waitpid(keeper, &status, 0);
-	unlink(argv[2]);
-	return 1;
+	keep(argv, &task, ready);
 }

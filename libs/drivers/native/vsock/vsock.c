@@ -1,5 +1,5 @@
 /*
- * incus-sidecar vsock RECORD LOG device|kernel QEMU-SOCKET AGENT-SOCKET GUEST-API-DIR NAME CID
+ * incus-sidecar vsock RECORD LOG device|kernel QEMU-SOCKET AGENT-SOCKET GUEST-API-DIR NAME CID [PORT PID START-TIME]
  *
  * Stands between a VM's vsock and the unix sockets of the host: a connection to AGENT-SOCKET reaches the
  * agent in the guest, and a connection of the guest to the host reaches the socket `sock` in GUEST-API-DIR, where the
@@ -7,6 +7,8 @@
  *
  * Returns when QEMU may connect, with a process in the background that ends with QEMU and needs no daemon. It prints the
  * port of the host that the guest has to use. RECORD holds the number and start time of the process.
+ *
+ * With "kernel", a successor gets the PORT that the guest knows and the process of QEMU, which does not connect again.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -22,7 +24,6 @@
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "proxy.h"
@@ -65,12 +66,12 @@ static void drop_rights(const char *folder)
 /* --- with the device of the kernel --- */
 
 /* Returns a listener for the guest, and its port in `address`. */
-static int listen_for_guest(struct sockaddr_vm *address)
+static int listen_for_guest(struct sockaddr_vm *address, unsigned port)
 {
 	socklen_t length = sizeof(*address);
 	int fd = socket(AF_VSOCK, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 
-	*address = (struct sockaddr_vm){ .svm_family = AF_VSOCK, .svm_cid = VMADDR_CID_ANY, .svm_port = VMADDR_PORT_ANY };
+	*address = (struct sockaddr_vm){ .svm_family = AF_VSOCK, .svm_cid = VMADDR_CID_ANY, .svm_port = port };
 	if (fd < 0 || bind(fd, (struct sockaddr *)address, length) < 0 || listen(fd, SOMAXCONN) < 0 ||
 	    getsockname(fd, (struct sockaddr *)address, &length) < 0)
 		fail("listen for the VM");
@@ -107,20 +108,22 @@ static void __attribute__((noreturn)) run_with_kernel(const struct vsock *vsock,
 
 /* --- setting up --- */
 
-static void __attribute__((noreturn)) serve(char **argv, int ready)
+static void __attribute__((noreturn)) serve(char **argv, bool is_successor, int ready)
 {
 	bool kernel = strcmp(argv[4], "kernel") == 0;
 	struct vsock vsock = { .guest_cid = (uint64_t)number_of(argv[9], "cid") };
 	struct sockaddr_vm address = { .svm_port = HOST_PORT };
+	struct task running = { .pidfd = -1 };
 	char greeting[300];
 	int log, qemu, for_guest = -1;
 
-	setsid();
 	signal(SIGPIPE, SIG_IGN);
 	snprintf(greeting, sizeof(greeting), "%s\n", argv[8]);
 	vsock.greeting = greeting;
 	if (getrandom(&vsock.port_seed, sizeof(vsock.port_seed), 0) < 0)
 		fail("choose a port");
+	if (is_successor && task_open(&running, (pid_t)number_of(argv[11], "pid"), strtoull(argv[12], NULL, 10)) < 0)
+		fail("instance is not running");
 	task_record_self(argv[2]);
 	log = open(argv[3], O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0640);
 	if (log < 0)
@@ -129,17 +132,15 @@ static void __attribute__((noreturn)) serve(char **argv, int ready)
 	qemu = listen_at(argv[5]);
 	vsock.listener = listen_at(argv[6]);
 	if (kernel)
-		for_guest = listen_for_guest(&address);
+		for_guest = listen_for_guest(&address, is_successor ? (unsigned)number_of(argv[10], "port") : VMADDR_PORT_ANY);
 	drop_rights(argv[7]);
 	printf("%u\n", address.svm_port);
 	fflush(stdout);
 	dup2(log, STDOUT_FILENO);
 	dup2(log, STDERR_FILENO);
 	close(log);
-	if (write_all(ready, "r", 1) < 0)
-		exit(1);
-	close(ready);
-	vsock.qemu = accept4(qemu, NULL, NULL, SOCK_CLOEXEC);
+	report_ready(ready);
+	vsock.qemu = is_successor ? running.pidfd : accept4(qemu, NULL, NULL, SOCK_CLOEXEC);
 	if (vsock.qemu < 0)
 		fail("wait for QEMU");
 	close(qemu);
@@ -151,26 +152,10 @@ static void __attribute__((noreturn)) serve(char **argv, int ready)
 
 int command_vsock(int argc, char **argv)
 {
-	int ready[2], status;
-	pid_t server;
-	char byte;
-
 	errno = 0;
-	if (argc != 10) {
-		complain("usage: vsock RECORD LOG device|kernel QEMU-SOCKET AGENT-SOCKET GUEST-API-DIR NAME CID");
+	if (argc != 10 && argc != 13) {
+		complain("usage: vsock RECORD LOG device|kernel QEMU-SOCKET AGENT-SOCKET GUEST-API-DIR NAME CID [PORT PID START-TIME]");
 		return 2;
 	}
-	if (pipe2(ready, O_CLOEXEC) < 0 || (server = fork()) < 0)
-		fail("fork");
-	if (server == 0) {
-		close(ready[0]);
-		serve(argv, ready[1]);
-	}
-	close(ready[1]);
-	if (read(ready[0], &byte, 1) == 1)
-		return 0;
-	/* It has said why. */
-	waitpid(server, &status, 0);
-	unlink(argv[2]);
-	return 1;
+	serve(argv, argc == 13, go_to_background());
 }
