@@ -1,10 +1,11 @@
 import { Fault, messageOf } from '@incus/base/fault.js';
 import { launchDetached } from '../../host/helpers/launch.js';
 import { Helper } from '../../host/helpers/supervisor.js';
-import { inspectProcess, processesNamed, signalProcess, type ProcessIdentity } from '../../host/kernel/detached.js';
+import { endProcess, inspectProcess, processesNamed, signalProcess, type ProcessIdentity } from '../../host/kernel/detached.js';
 import type { BridgeSettings } from '../config/bridge-settings.js';
 import { rmSync } from '../../host/lanes/blocking.js';
 import { leaveService } from '../../host/programs/own-protection.js';
+import { readKernelFile } from '../../host/usage/usage-counters.js';
 import { type DnsmasqPaths, projectArgs } from './dnsmasq-args.js';
 import { makeDirectory, readText, replaceChanged, replaceDirectory, replaceFile } from './dnsmasq-files.js';
 import { nicsIn, parseHostLine, servedNames } from './dnsmasq-hosts.js';
@@ -109,12 +110,13 @@ export class DnsmasqProcess {
     if (this.writeProjects(served.settings) && this.due === undefined) this.tell();
     const tenancy = tenancyOf(this.nics);
     if (tenancy === served.tenancy) return;
+    // Also if the restart fails: its retries need these files, until a further change gives them different arguments.
+    this.served = { ...served, tenancy };
     await this.restart([...served.args, ...projectArgs(tenancy, this.paths)]).catch((error: unknown) => {
       // The guests that run need it back, and no reconciler would try again.
       this.helper.keep();
       throw error;
     });
-    this.served = { ...served, tenancy };
   }
 
   /** Writes the files of `project-names.ts`, and follows the leases while there are instances of projects. */
@@ -234,6 +236,8 @@ export class DnsmasqProcess {
 
   private async start(): Promise<ProcessIdentity> {
     const { args } = this;
+    // The children for TCP clients outlive a crash, and keep the ports.
+    for (const child of this.processes()) await endProcess(child, PROGRAM, 'SIGKILL');
     let readyAtMs: number | undefined;
     this.isStarting = true;
     rmSync(this.paths.pid, { force: true });
@@ -258,7 +262,14 @@ export class DnsmasqProcess {
       return recorded.startTicks === undefined || recorded.startTicks === status.startTicks ? status : undefined;
     }
     if (readText(this.paths.raw) === undefined) return undefined;
-    return processesNamed(PROGRAM).find(({ argv }) => this.isOurs(argv));
+    return this.processes()[0];
+  }
+
+  /** A nested server has the same paths, so the arguments alone do not tell. */
+  private processes(): (ProcessIdentity & { readonly argv: readonly string[] })[] {
+    const depthOf = (pid: number): number | undefined =>
+      /^NSpid:.*/m.exec(readKernelFile(`/proc/${pid}/status`) ?? '')?.[0].split('\t').length;
+    return processesNamed(PROGRAM).filter(({ pid, argv }) => this.isOurs(argv) && depthOf(pid) === depthOf(process.pid));
   }
 
   private isWorking(): boolean {
