@@ -43,8 +43,10 @@ scenario('guests that use all they can get', { from: 'initialized' }, (server) =
     ]);
     expect(await ranksOf(`echo ${command}`)).toEqual([expect.stringMatching(/^0 0 none 0::\/lxc.payload.busy/)]);
     expect(await ranksOf(`ps -o ppid= ${command}`)).toEqual(['0 0 none 0::/incus.programs']);
-    for (const listing of [`pgrep -f '^[^ ]*incus-sidecar proxy'`, 'pgrep -f ^dnsmasq.*incusbr0'])
-      expect(await ranksOf(listing)).toEqual(['0 0 none 0::/incus.outliving']);
+    // A helper joins the group of its guest after a second.
+    await server.eventually(`[ $(wc -l <${CGROUPS}/incus.helpers.busy/cgroup.procs) = 2 ]`);
+    expect(await ranksOf(`pgrep -f '^[^ ]*incus-sidecar proxy'`)).toEqual(['0 0 none 0::/incus.helpers.busy']);
+    expect(await ranksOf('pgrep -f ^dnsmasq.*incusbr0')).toEqual(['0 0 none 0::/incus.outliving']);
   });
 
   test.each(['1', 'self'])('a container cannot lower the OOM score of process %s', async (pid) => {

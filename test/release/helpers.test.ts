@@ -1,6 +1,6 @@
 /** Generated from the declarations of the helpers. The server begins on release 0.4.0, and each test builds on those before it. */
 import { execFileSync } from 'node:child_process';
-import { readFileSync, readlinkSync } from 'node:fs';
+import { existsSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { InstanceOutput } from '@incus/api/instances/instance-output.js';
@@ -65,7 +65,9 @@ test('an upgrade replaces the helpers for which that interrupts nothing, and hea
   expect([restartFinding('box'), site.findings('helper')]).toEqual(['', []]);
 });
 
-const ON_VERSION_2 = /^\d+:memory:/m.test(readFileSync('/proc/self/cgroup', 'utf8')) ? undefined : 'this host has cgroup v2';
+const ON_VERSION_2 = /^\d+:memory:/m.test(readFileSync('/proc/self/cgroup', 'utf8'))
+  ? undefined
+  : 'this host has cgroup v2, which guest/helpers tests';
 
 testUnless(ON_VERSION_2)("a container's helpers are in its cgroups", async () => {
   const kinds = PRESENT.filter((kind) => HELPER_KINDS[kind].owner === 'container' && kind !== 'lxcfs');
@@ -75,13 +77,15 @@ testUnless(ON_VERSION_2)("a container's helpers are in its cgroups", async () =>
 });
 
 describe.each([
-  ['after the upgrade', false],
-  ['while the daemon is down', true],
-  ['while the daemon runs', false],
-])('killed %s', (_when, isDaemonDown) => {
+  ['after the upgrade', false, true],
+  ['while the daemon is down', true, false],
+  ['while the daemon runs', false, false],
+])('killed %s', (_when, isDaemonDown, isOfRelease) => {
   for (const kind of KINDS) {
     const { owner, restart, serves, command } = HELPER_KINDS[kind];
-    testUnless(OBSTACLES[kind])(`${kind} ${restart === 'never' ? 'is reported as lost' : 'serves again'}`, async () => {
+    // Without the kernel's vsock it is a device of QEMU, and release 0.4.0 has not recorded its port.
+    const isLost = restart === 'never' || (kind === 'vsock' && (isOfRelease || !existsSync('/dev/vhost-vsock')));
+    testUnless(OBSTACLES[kind])(`${kind} ${isLost ? 'is reported as lost' : 'serves again'}`, async () => {
       await until(() => site.processesOf(kind).length > 0, PATIENCE_MS, `a process of kind ${kind}`);
       const processes = site.processesOf(kind);
       if (isDaemonDown) await site.daemon.crash();
@@ -89,7 +93,7 @@ describe.each([
       await kill(processes);
       if (isDaemonDown) await site.daemon.launch();
       const lost = new RegExp(`has lost the process for ${serves}[^(]*\\(${command}\\)`);
-      if (restart === 'never') await until(() => lost.test(restartFinding(instanceOf(kind))), PATIENCE_MS, 'the finding');
+      if (isLost) await until(() => lost.test(restartFinding(instanceOf(kind))), PATIENCE_MS, 'the finding');
       else await site.untilServes(kind);
     });
   }

@@ -12,6 +12,7 @@
  * `--failover` freezes and resumes a replicated container on ZFS, fails it over, and moves it back.
  * `--watchdog` lets the fence hold the kernel's software watchdog.
  * `--docker` runs Docker in a container, with AppArmor and only cgroup 2.
+ * `--helpers` checks the limits of helper processes on cgroup 2.
  *
  * `npm run test:networks`: the installed daemon with networks for which the host's kernel may lack modules.
  */
@@ -37,6 +38,7 @@ import {
   exchangeInMachine,
   failoverInMachine,
   hardwareInMachine,
+  helpersInMachine,
   networksInMachine,
   takeoverInMachine,
   tourInMachine,
@@ -80,6 +82,7 @@ const { values, positionals } = parseArgs({
     apparmor: { type: 'boolean' },
     'two-hosts': { type: 'boolean' },
     docker: { type: 'boolean' },
+    helpers: { type: 'boolean' },
     vsock: { type: 'boolean' },
     failover: { type: 'boolean' },
     watchdog: { type: 'boolean' },
@@ -114,6 +117,7 @@ if (values['two-hosts']) process.exit((await twoHosts(positionals)) ? 0 : 1);
 if (values.docker) process.exit((await dockerInMachine()) ? 0 : 1);
 if (values.failover) process.exit((await failoverInMachine()) ? 0 : 1);
 if (values.watchdog) process.exit((await watchdogInMachine()) ? 0 : 1);
+if (values.helpers) process.exit((await helpersInMachine()) ? 0 : 1);
 if (values.vsock) process.exit((await vsockInMachine()) ? 0 : 1);
 if (values.hardware) process.exit((await hardwareInMachine()) ? 0 : 1);
 

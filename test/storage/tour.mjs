@@ -156,6 +156,10 @@ export async function vsockInMachine() {
   }
 }
 
+/** The limits of helper processes on cgroup v2: see helpers.sh. */
+export const helpersInMachine = () =>
+  inMachine('helpers.sh', '', { ...LEAN, image: 'devices', modules: ['overlay', 'vhost_vsock', 'vsock_diag'] });
+
 /** A freeze on cgroup v2 and a whole failover on ZFS: see failover.sh. */
 export const failoverInMachine = () => inMachine('failover.sh', '', { ...LEAN, modules: ['zfs', 'nf_tables', 'overlay'], memoryMib: 3072 });
 

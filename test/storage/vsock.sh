@@ -49,6 +49,10 @@ prints pushed push_relay
 prints first ask_host
 echo 'passed: files and the guest API'
 
+kill -9 "$(cut -d ' ' -f 1 "$INCUS_DIR/run/v1/agent-vsock.pid")"
+prints first ask_host
+echo "passed: a killed helper for vsock ($SECONDS s)"
+
 kill -9 "$daemon"
 wait "$daemon" || true
 start_daemon

@@ -204,7 +204,7 @@ export const SUITES = [
   forRelease('networks', 'bridge-projects. host-repair. network-extensions. other-firewalls. ovn-', NETWORKS),
   slow(
     'release/helpers',
-    release('helpers.'),
+    release('helpers. helper-faults.'),
     [...INSTANCES, ...NETWORKS, ...drivers('haproxy/'), ...daemon('ingress/proxy/ monitoring/ storage/buckets/s3/')],
     'released daemons',
   ),
@@ -295,6 +295,7 @@ export const SUITES = [
   inGuest('networks', '--networks', 'networks.sh', NETWORKS),
   inGuest('apparmor', '--apparmor', 'apparmor.sh', INSTANCES),
   inGuest('docker', '--docker', 'docker.sh', INSTANCES),
+  inGuest('helpers', '--helpers', 'helpers.sh', INSTANCES),
   inGuest('hardware', '--hardware', 'hardware.sh', INSTANCES),
   inGuest('watchdog', '--watchdog', 'watchdog.sh', ['libs/drivers/native/'], CLUSTER),
   inGuest('vsock', '--vsock', 'vsock.sh', VMS),

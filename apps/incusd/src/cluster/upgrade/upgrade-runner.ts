@@ -2,7 +2,8 @@ import { join } from 'node:path';
 import { Injectable } from '@nestjs/common';
 import { conflict, invalid } from '@incus/base/fault.js';
 import type { UpgradeCommand } from '@incus/api/cluster/upgrade.js';
-import { inspectProcess, isRunning, startDetached } from '@incus/drivers/host/kernel/detached.js';
+import { readHelperRecord, writeHelperRecord } from '@incus/drivers/host/helpers/helper-record.js';
+import { inspectProcess, startDetached } from '@incus/drivers/host/kernel/detached.js';
 import { existsSync, readFileSync, rmSync, writeFileSync } from '@incus/drivers/host/lanes/blocking.js';
 import { open } from '@incus/drivers/host/lanes/files.js';
 import { Settings } from '../../core/config/settings.js';
@@ -47,7 +48,7 @@ export class UpgradeRunner {
       writeFileSync(files.process, '');
       const env = { PATH, INCUS_DIR: this.settings.paths.dir, DEBIAN_FRONTEND: 'noninteractive' };
       const { pid } = await startDetached(['/bin/sh', '-c', WRAPPER, 'upgrade', command, files.status], files.output, { env });
-      writeFileSync(files.process, `${pid} ${inspectProcess(pid)?.startTicks ?? ''}`);
+      writeHelperRecord(files.process, inspectProcess(pid) ?? { pid, startTicks: '0' });
       this.log.warn({ output: files.output }, 'started the upgrade command');
     } finally {
       this.isStarting = false;
@@ -64,8 +65,7 @@ export class UpgradeRunner {
     const { files } = this;
     if (this.isStarting) return 'running';
     if (!existsSync(files.process)) return 'never-run';
-    const [pid = '', startTicks = ''] = readFileSync(files.process, 'utf8').split(' ');
-    if (startTicks !== '' && isRunning({ pid: Number(pid), startTicks })) return 'running';
+    if (readHelperRecord(files.process) !== undefined) return 'running';
     return existsSync(files.status) && readFileSync(files.status, 'utf8') === '0\n' ? 'succeeded' : 'failed';
   }
 }

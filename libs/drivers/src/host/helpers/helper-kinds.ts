@@ -34,7 +34,7 @@ export const HELPER_KINDS = {
   intercept: { command: `${SIDECAR} intercept`, owner: 'container', serves: 'intercepted calls', restart: 'on exit', sandbox: 'none' },
   output: { command: `${SIDECAR} output`, owner: 'container', serves: 'the output log', restart: 'never', sandbox: 'none' },
   lxcfs: { command: 'lxcfs', owner: 'container', serves: 'files in /proc', restart: 'never', sandbox: 'none' },
-  vsock: { command: `${SIDECAR} vsock`, owner: 'VM', serves: 'exec and file transfers', restart: 'never', sandbox: 'no capabilities' },
+  vsock: { command: `${SIDECAR} vsock`, owner: 'VM', serves: 'exec and file transfers', restart: 'on exit', sandbox: 'no capabilities' },
   virtiofsd: { command: 'virtiofsd', owner: 'VM', serves: 'the shared directory', restart: 'never', sandbox: 'own namespaces' },
   swtpm: { command: 'swtpm', owner: 'VM', serves: 'the TPM', restart: 'never', sandbox: 'own user' },
 } as const satisfies Readonly<Record<string, HelperKind>>;

@@ -1,10 +1,10 @@
 /** By its record, a later daemon finds a helper. It has "PID START-TIME", which the C programs write too. */
 import { readSmallFile } from '../files/if-present.js';
-import { isRunning, type ProcessIdentity } from '../kernel/detached.js';
+import { isRunning, type ProcessIdentity, signalProcess } from '../kernel/detached.js';
 import { writeFileSync } from '../lanes/blocking.js';
 
-/** Release 0.4.0 wrote JSON for lxcfs. */
-const RECORD = /^(?:\{"pid":)?(\d+)(?: |,"startTicks":")(\d+)(?:\n|"\})$/;
+/** Release 0.4.0 wrote JSON for lxcfs, and no newline for the upgrade command. */
+const RECORD = /^(?:\{"pid":)?(\d+)(?: |,"startTicks":")(\d+)(?:\n|"\})?$/;
 
 /** @returns Undefined unless the process runs. */
 export function readHelperRecord(path: string): ProcessIdentity | undefined {
@@ -15,4 +15,10 @@ export function readHelperRecord(path: string): ProcessIdentity | undefined {
 
 export function writeHelperRecord(path: string, { pid, startTicks }: ProcessIdentity): void {
   writeFileSync(path, `${pid} ${startTicks}\n`, { mode: 0o600 });
+}
+
+/** Does not wait for the process, which may hang on a stalled pool. */
+export function killRecorded(path: string): void {
+  const process = readHelperRecord(path);
+  if (process !== undefined) signalProcess(process, 'SIGKILL');
 }

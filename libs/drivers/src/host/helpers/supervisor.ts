@@ -1,7 +1,6 @@
 /** The one mechanism that keeps the processes beside the daemon (decision 137). */
 import { messageOf } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
-import { joinGroups } from '../kernel/cgroup.js';
 import { endProcess, isRunning, type ProcessIdentity } from '../kernel/detached.js';
 import { findSidecar } from '../programs/sidecar-path.js';
 import { HELPER_KINDS, type HelperKind, type HelperKindName, SIDECAR } from './helper-kinds.js';
@@ -32,12 +31,12 @@ export interface HelperPlan<R extends Run> {
   /** The key of its instance, or the name of its bridge. */
   readonly name?: string;
   readonly device?: string | undefined;
-  /** The helper is no longer needed when `init` has ended. It is moved into `groups`, which are as `helperGroups` returns them. */
-  readonly guest?: { readonly init: ProcessIdentity; readonly groups?: readonly string[] };
+  /** The helper is no longer needed when `init` has ended. `charge` puts it under the guest's limits. */
+  readonly guest?: { readonly init: ProcessIdentity; readonly charge?: (pid: number) => Promise<void> };
   /** The running process, also that of an earlier daemon. */
   readonly find?: () => R | undefined | Promise<R | undefined>;
-  /** Absent for a kind that is never restarted. */
-  readonly start?: () => Promise<R>;
+  /** Without it, the helper is lost when it ends. */
+  readonly start?: (() => Promise<R>) | undefined;
   /** For an owner that prepares each start, and has retries of its own. It is called instead of a restart or a replacement. */
   readonly reconcile?: () => Promise<void>;
 }
@@ -196,7 +195,7 @@ export class Helper<R extends Run = ProcessIdentity> {
     this.isLost = false;
     if ('ended' in run) void run.ended.then((reason) => this.onExit(run, reason));
     else this.unwatch = supervisor.watchExit?.(run, () => this.onExit(run));
-    const charge = async (): Promise<void> => (this.current === run ? joinGroups(run.pid, this.plan.guest?.groups ?? []) : undefined);
+    const charge = async (): Promise<void> => (this.current === run ? this.plan.guest?.charge?.(run.pid) : undefined);
     this.later(SETTLE_MS, () => {
       this.inBackground(() => this.locked(charge));
       return review();
@@ -208,7 +207,7 @@ export class Helper<R extends Run = ProcessIdentity> {
     this.detach();
     if (this.hasGuestEnded()) this.forget();
     // It may have ended just before its guest, or have left a successor.
-    else if (this.kind.restart === 'never') this.later(SETTLE_MS, () => this.revive());
+    else if (this.plan.start === undefined) this.later(SETTLE_MS, () => this.revive());
     else this.fail(reason);
   }
 
@@ -230,7 +229,7 @@ export class Helper<R extends Run = ProcessIdentity> {
     await this.locked(async () => {
       if (!supervisor.helpers.has(this) || (await this.adopt()) !== undefined) return;
       if (this.hasGuestEnded()) return this.forget();
-      this.isLost = this.kind.restart === 'never';
+      this.isLost = this.plan.start === undefined;
       if (this.isLost) this.count('it has ended');
       // A failed start has been reported, and is retried.
       else await Promise.allSettled([this.start()]);

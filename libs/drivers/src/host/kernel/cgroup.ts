@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { Fault } from '@incus/base/fault.js';
 import { parseMountinfo, type MountEntry } from '../disks/mount.js';
 import { readdir, readFile, rmdir, writeFile } from '../lanes/files.js';
@@ -165,7 +166,7 @@ export function chargedGroups(layout: CgroupLayout, groups: ContainerGroups): st
   return [...new Set(dirs)];
 }
 
-/** As {@link chargedGroups}, without the group of version 2: there a lasting process would count against `pids.max`, and freeze with the guest. */
+/** As {@link chargedGroups}, without the group of version 2, for which `HelperGroup` stands in. */
 export const helperGroups = (layout: CgroupLayout, groups: ContainerGroups): string[] =>
   chargedGroups(layout, groups).filter((dir) => !dir.startsWith('unified:'));
 
@@ -197,6 +198,19 @@ export async function removeGroup(dir: string): Promise<boolean> {
       throw error;
     },
   );
+}
+
+/** Time for the last processes of a group to end. */
+const EMPTY_WAIT_MS = 2_000;
+const EMPTY_POLL_MS = 5;
+
+/** As {@link removeGroup}, for groups whose processes are ending. */
+export async function removeWhenEmpty(dirs: readonly string[]): Promise<void> {
+  let left = dirs;
+  for (const deadline = Date.now() + EMPTY_WAIT_MS; left.length > 0 && Date.now() < deadline; await pause(EMPTY_POLL_MS)) {
+    const removed = await Promise.all(left.map(removeGroup));
+    left = left.filter((_dir, index) => removed[index] === false);
+  }
 }
 
 function ignoreMissing(error: NodeJS.ErrnoException): undefined {

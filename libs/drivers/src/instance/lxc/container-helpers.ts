@@ -1,11 +1,12 @@
 import { dirname } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { readSmallFile } from '../../host/files/if-present.js';
+import { HelperGroup } from '../../host/helpers/helper-group.js';
 import type { HelperKindName } from '../../host/helpers/helper-kinds.js';
 import { readHelperRecord } from '../../host/helpers/helper-record.js';
 import { launchForking } from '../../host/helpers/launch.js';
 import { type GuestPlan, Helper, type HelperPlan } from '../../host/helpers/supervisor.js';
-import { type CgroupLayout, helperGroups, type ContainerGroups, joinableGroups } from '../../host/kernel/cgroup.js';
+import { type CgroupLayout, helperGroups, type ContainerGroups, joinableGroups, joinGroups, readGroup } from '../../host/kernel/cgroup.js';
 import { inspectProcess, type ProcessIdentity } from '../../host/kernel/detached.js';
 import { existsSync } from '../../host/lanes/blocking.js';
 import { readFile, rename, writeFile } from '../../host/lanes/files.js';
@@ -30,6 +31,8 @@ interface Container {
 /** The helpers of one running container. The files of its start say which it has. LXC's hooks start most of them the first time. */
 export class ContainerHelpers {
   readonly relays: Relays;
+  /** It has the same limits as the container. */
+  readonly group: HelperGroup;
   /** While it is missing, the container's intercepted calls wait. */
   readonly intercept: Helper | undefined;
   private readonly dhcp: Helper | undefined;
@@ -48,7 +51,10 @@ export class ContainerHelpers {
     const { key, record, groups } = container;
     const files = (this.files = filesOf(paths, key));
     const { dhcpRecord, stampsRecord, outputRecord } = (this.application = applicationFilesOf(paths, key));
-    this.owner = { name: key, guest: { init: record.init, groups: helperGroups(cgroups, groups) } };
+    this.group = new HelperGroup(key, (file) => readGroup(groups.unified, file));
+    const beside = (pid: number): Promise<void> => this.group.join(pid);
+    const inside = (pid: number): Promise<void> => joinGroups(pid, helperGroups(cgroups, groups));
+    this.owner = { name: key, guest: { init: record.init, charge: cgroups.kind === 'unified' ? beside : inside } };
     this.relays = new Relays(paths, this.owner);
     if (existsSync(files.interceptPolicy))
       this.intercept = this.keep('intercept', files.interceptRecord, { start: () => this.startIntercept() });
@@ -57,8 +63,8 @@ export class ContainerHelpers {
       this.stamps = this.keep('stamps', stampsRecord, { find: () => this.findStamps(), start: () => this.startStamps() });
     if (existsSync(outputRecord)) this.lasting.push(this.keep('output', outputRecord));
     const lxcfsRecord = lxcfsRecordOf(files.dir);
-    // Not in the container's cgroups: a process that waits for a frozen lxcfs cannot be frozen.
-    if (existsSync(lxcfsRecord)) this.lasting.push(this.keep('lxcfs', lxcfsRecord, { guest: { init: record.init } }));
+    // Never inside: the container's processes wait for it, also while the container is out of memory.
+    if (existsSync(lxcfsRecord)) this.lasting.push(this.keep('lxcfs', lxcfsRecord, { guest: { init: record.init, charge: beside } }));
   }
 
   /** Takes effect with the next intercepted call. */

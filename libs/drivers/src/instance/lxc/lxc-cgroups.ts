@@ -1,4 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import {
@@ -6,7 +5,7 @@ import {
   type ContainerGroups,
   controllerDir,
   readGroup,
-  removeGroup,
+  removeWhenEmpty,
   rootGroups,
   writeGroup,
 } from '../../host/kernel/cgroup.js';
@@ -21,22 +20,13 @@ import type { CgroupSetting } from './lxc-limits.js';
 import { filesOf, type LxcPaths } from './lxc-start.js';
 import type { RunningContainer } from './running-container.js';
 
-/** Time for the monitor of a failed start to end, in milliseconds. */
-const GROUPS_WAIT_MS = 2_000;
-const GROUPS_POLL_MS = 5;
-
 /** A process that has exited has no cgroups. */
 export const groupsOf = (cgroups: HostFacts['cgroups'], { pid }: ProcessIdentity): ContainerGroups =>
   containerGroups(cgroups, readKernelFile(`/proc/${pid}/cgroup`) ?? '');
 
 /** LXC forgets its monitor's group when a start fails early; the monitor itself may need a moment to end. */
-export async function removeGroups(cgroups: HostFacts['cgroups'], key: string): Promise<void> {
-  let left = [`lxc.payload.${key}`, `lxc.monitor.${key}`].flatMap((name) => rootGroups(cgroups, name));
-  for (const deadline = Date.now() + GROUPS_WAIT_MS; left.length > 0 && Date.now() < deadline; await pause(GROUPS_POLL_MS)) {
-    const removed = await Promise.all(left.map(removeGroup));
-    left = left.filter((_dir, index) => removed[index] === false);
-  }
-}
+export const removeGroups = (cgroups: HostFacts['cgroups'], key: string): Promise<void> =>
+  removeWhenEmpty([`lxc.payload.${key}`, `lxc.monitor.${key}`].flatMap((name) => rootGroups(cgroups, name)));
 
 export async function writeLimits(
   cgroups: HostFacts['cgroups'],

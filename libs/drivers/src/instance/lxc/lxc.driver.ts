@@ -74,6 +74,7 @@ import { isLaneFault } from '../../host/lanes/lane.js';
 import { GuestMarks } from '../lease/guest-marks.js';
 import type { SessionProcess, RunningContainer } from './running-container.js';
 import { requireOwnerRuns, requireOwnNetwork, sharedNetworkOf } from './shared-network.js';
+import { removeHelperGroup } from '../../host/helpers/helper-group.js';
 import { sidecarAgent } from '../../host/helpers/sidecar-agent.js';
 import { applicationFilesOf } from './application-files.js';
 import { applicationHaltSignal, applicationTargets, releaseApplication } from './application-start.js';
@@ -376,6 +377,7 @@ export class LxcDriver
       const isPinned = ['limits.cpu', 'limits.cpu.nodes'].every((key) => before.config[key] === after.config[key]);
       if (!isPinned) await this.running.pin(container, after);
       await hostSide.record(after.nics);
+      await container.helpers.group.followLimits();
     });
   }
 
@@ -499,6 +501,7 @@ export class LxcDriver
       await this.limitsOf(ref).end();
       await this.hostSide(ref).clear();
       new OwnLxcfs(this.paths, ref.key).end();
+      await removeHelperGroup(ref.key);
       await this.profiles.unload(ref.key);
     }
     await this.credentialsOf(ref).remove();

@@ -1,8 +1,7 @@
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
-import { readHelperRecord } from '../../host/helpers/helper-record.js';
+import { killRecorded } from '../../host/helpers/helper-record.js';
 import { launchDetached, withLastLine } from '../../host/helpers/launch.js';
-import { signalProcess } from '../../host/kernel/detached.js';
 import { unmountBelow } from '../../host/disks/mount.js';
 import { existsSync } from '../../host/lanes/blocking.js';
 import { mkdir, rmdir } from '../../host/lanes/files.js';
@@ -43,8 +42,7 @@ export class OwnLxcfs {
 
   /** For a start that failed or was interrupted. Safe to repeat. */
   end(): void {
-    const recorded = readHelperRecord(lxcfsRecordOf(this.runFolder));
-    if (recorded !== undefined) signalProcess(recorded, 'SIGKILL');
+    killRecorded(lxcfsRecordOf(this.runFolder));
   }
 
   private async launch(): Promise<void> {

@@ -1,13 +1,10 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { Fault } from '@incus/base/fault.js';
-import { readHelperRecord } from '../../../host/helpers/helper-record.js';
-import { launchForking } from '../../../host/helpers/launch.js';
-import { signalProcess } from '../../../host/kernel/detached.js';
+import { killRecorded } from '../../../host/helpers/helper-record.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { AGENT_DEVICE, type AgentDevices } from '../guest-agents.js';
-import { access, constants, mkdir } from '../../../host/lanes/files.js';
-import { VSOCK_RECORD } from '../host/helper-processes.js';
+import { access, constants, mkdir, writeFile } from '../../../host/lanes/files.js';
+import { launchVsock, VSOCK_RECORD, VSOCK_SUCCESSOR } from '../host/helper-processes.js';
 
 export interface VsockPaths {
   readonly runDir: string;
@@ -44,10 +41,9 @@ export async function startVsock(paths: VsockPaths, spec: VmSpec): Promise<Omit<
   const inKernel = await hasKernelVsock();
   const cid = guestCid(spec);
   const place = [inKernel ? 'kernel' : 'device', QEMU_SOCKET, AGENT_SOCKET, paths.guestApiFolder, spec.key, String(cid)];
-  // Names of sockets are short, whatever the directory's path.
-  const argv = [paths.sidecarPath, 'vsock', VSOCK_RECORD, join(logs, 'agent-vsock.log'), ...place] as const;
-  const failure = (reason: string): Fault => new Fault('internal', `Failed to connect the VM's agent: ${reason}`);
-  const { stdout } = await launchForking(argv, join(folder, VSOCK_RECORD), failure, { cwd: folder });
+  const words = [join(logs, 'agent-vsock.log'), ...place];
+  const { stdout } = await launchVsock(paths.sidecarPath, folder, words);
+  if (inKernel) await writeFile(join(folder, VSOCK_SUCCESSOR), JSON.stringify([...words, stdout.trim()]), { mode: 0o600 });
   return {
     hostPort: Number(stdout),
     chardevs: [CHARDEV],
@@ -62,8 +58,7 @@ export async function startVsock(paths: VsockPaths, spec: VmSpec): Promise<Omit<
 
 /** Does nothing where it has ended with QEMU, as usual. */
 export function endVsock({ runDir }: Pick<VsockPaths, 'runDir'>, key: string): void {
-  const process = readHelperRecord(join(runDir, key, VSOCK_RECORD));
-  if (process !== undefined) signalProcess(process, 'SIGKILL');
+  killRecorded(join(runDir, key, VSOCK_RECORD));
 }
 
 /** Lower CIDs are the hypervisor, loopback and the host; the next one means "any". */

@@ -2,19 +2,29 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { readSmallFile } from '../../../host/files/if-present.js';
-import { readHelperRecord, writeHelperRecord } from '../../../host/helpers/helper-record.js';
-import { launchDetached, withLastLine } from '../../../host/helpers/launch.js';
+import { HelperGroup, removeHelperGroup } from '../../../host/helpers/helper-group.js';
+import { killRecorded, readHelperRecord, writeHelperRecord } from '../../../host/helpers/helper-record.js';
+import { launchDetached, launchForking, withLastLine } from '../../../host/helpers/launch.js';
 import { Helper } from '../../../host/helpers/supervisor.js';
-import { type ProcessIdentity, signalProcess } from '../../../host/kernel/detached.js';
+import type { ProcessIdentity } from '../../../host/kernel/detached.js';
 import { existsSync, readdirSync, rmSync } from '../../../host/lanes/blocking.js';
 import { rm } from '../../../host/lanes/files.js';
 import { shortId } from '../options/qemu-names.js';
 import { VmConfinement } from './vm-confinement.js';
 
 export const VSOCK_RECORD = 'agent-vsock.pid';
+/** The arguments for a successor. Only a helper for the kernel's vsock can have one. */
+export const VSOCK_SUCCESSOR = 'agent-vsock.json';
+const CPU_PERIOD_US = 100_000;
 
 type Command = readonly [string, ...string[]];
 type DeviceKind = 'virtiofsd' | 'swtpm';
+
+/** @param folder The names of sockets are relative to it, and so they are short. */
+export function launchVsock(sidecarPath: string, folder: string, words: readonly string[]): ReturnType<typeof launchForking> {
+  const failure = (reason: string): Fault => new Fault('internal', `Failed to connect the VM's agent: ${reason}`);
+  return launchForking([sidecarPath, 'vsock', VSOCK_RECORD, ...words], join(folder, VSOCK_RECORD), failure, { cwd: folder });
+}
 
 /** The programs beside one VM's QEMU, which end with it. That of a device has the record `KIND.DEVICE`. */
 export class HelperProcesses {
@@ -24,6 +34,9 @@ export class HelperProcesses {
   readonly confinement: VmConfinement;
   /** By the paths of their records. */
   private readonly supervised = new Map<string, Helper>();
+  private readonly group: HelperGroup;
+  /** Empty for an adopted VM, whose group has them already. */
+  private limits: Readonly<Record<string, string>> = {};
   private qemu: ProcessIdentity | undefined;
 
   constructor(
@@ -33,6 +46,13 @@ export class HelperProcesses {
     this.sidecarPath = sidecarPath;
     this.folder = join(runDir, key);
     this.confinement = new VmConfinement(this.folder);
+    this.group = new HelperGroup(key, (file) => this.limits[file]);
+  }
+
+  /** Twice the VM's memory, because the guest's pages that a helper touches first count for that helper. */
+  limit(cpus: number, memoryBytes: number): Promise<void> {
+    this.limits = { 'cpu.max': `${cpus * CPU_PERIOD_US} ${CPU_PERIOD_US}`, 'memory.max': String(2 * memoryBytes) };
+    return this.group.followLimits();
   }
 
   /** Starts virtiofsd. @returns Its socket, in the VM's run directory. @throws Fault naming the device */
@@ -56,9 +76,10 @@ export class HelperProcesses {
   /** Call when QEMU runs. */
   supervise(qemu: ProcessIdentity): void {
     this.qemu = qemu;
-    for (const { record, kind, device } of this.recorded()) {
-      const plan = { kind, name: this.key, device, guest: { init: qemu }, find: () => readHelperRecord(record) };
-      if (!this.supervised.has(record)) this.supervised.set(record, new Helper(plan).keep());
+    const guest = { init: qemu, charge: (pid: number) => this.group.join(pid) };
+    for (const { record, kind, device } of this.recorded().filter((one) => !this.supervised.has(one.record))) {
+      const start = kind === 'vsock' ? this.vsockRestart(qemu) : undefined;
+      this.supervised.set(record, new Helper({ kind, name: this.key, device, guest, find: () => readHelperRecord(record), start }).keep());
     }
   }
 
@@ -66,16 +87,21 @@ export class HelperProcesses {
     for (const helper of this.supervised.values()) await helper.release();
   }
 
-  /** Does not wait for a process, which may hang on a stalled pool. @param device Default: all. */
+  /** @param device Default: all. */
   async end(device?: string): Promise<void> {
     for (const { record } of this.recorded().filter((one) => device === undefined || one.device === device)) {
       await this.supervised.get(record)?.release();
       this.supervised.delete(record);
-      const process = readHelperRecord(record);
-      if (process !== undefined) signalProcess(process, 'SIGKILL');
+      killRecorded(record);
       await rm(record, { force: true });
     }
-    if (device !== undefined) await rm(join(this.folder, this.socketOf(device)), { force: true });
+    await (device === undefined ? removeHelperGroup(this.key) : rm(join(this.folder, this.socketOf(device)), { force: true }));
+  }
+
+  private vsockRestart({ pid, startTicks }: ProcessIdentity): (() => Promise<ProcessIdentity>) | undefined {
+    const words = readSmallFile(join(this.folder, VSOCK_SUCCESSOR));
+    if (words === undefined) return undefined;
+    return () => launchVsock(this.sidecarPath, this.folder, [...(JSON.parse(words) as string[]), String(pid), startTicks]);
   }
 
   private async launch(

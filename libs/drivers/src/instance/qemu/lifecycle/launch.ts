@@ -19,6 +19,7 @@ import { lacksSecureBootKeys } from '../firmware/firmware.js';
 import { nvramAtStart, renewNvramIfAsked } from '../firmware/nvram/nvram-file.js';
 import type { AgentDevices } from '../guest-agents.js';
 import { hardwareFor, hardwareToResume } from '../hardware/guest-hardware.js';
+import { memoryOf } from '../hardware/vm-memory.js';
 import { queuesFor, savedQueues } from '../devices/qemu-nics.js';
 import { catchUpLimits, setFirstLimits } from '../hotplug/live-limits.js';
 import { Hotplug } from '../hotplug/hotplug.js';
@@ -112,6 +113,7 @@ async function startQemu(
 ): Promise<StartedVm & { readonly agent: AgentDevices | undefined }> {
   const helpers = runtime.helpersOf(spec);
   const { host, layout } = parts;
+  await helpers.limit(cpusAtBoot(spec), memoryOf(spec, host));
   const hardware = layout === undefined ? hardwareFor(spec, host) : hardwareToResume(layout.hardware, host);
   const queuesAtBoot = (nic: VmNicSpec): number => (spec.bootsAsFirstRelease === true ? 1 : queuesFor(nic, cpusAtBoot(spec)));
   const queuesOf = (nic: VmNicSpec): number => (layout === undefined ? queuesAtBoot(nic) : savedQueues(nic, layout));

@@ -2,6 +2,8 @@ import { Undo } from '@incus/base/undo.js';
 import { oomPriorityOf, writeOomScore } from '../../../host/programs/oom-score.js';
 import { diskChanges, mountChanges } from '../../spec/device-changes.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
+import { cpusAtBoot } from '../hardware/cpu-topology.js';
+import { memoryOf } from '../hardware/vm-memory.js';
 import { changeLimits } from '../hotplug/live-limits.js';
 import { changeDisks, Hotplug } from '../hotplug/hotplug.js';
 import { changeShares } from '../hotplug/live-shares.js';
@@ -45,5 +47,6 @@ export async function updateVm(runtime: QemuRuntime, before: VmSpec, after: VmSp
       undo.add('restore the OOM priority', () => writeOomScore(vm.process.pid, oldScore));
     }
     await changeLimits(vm, host, [before, after], undo);
+    await runtime.helpersOf(after).limit(cpusAtBoot(after), memoryOf(after, host));
   });
 }
