@@ -68,8 +68,9 @@ test('dnsmasq returns while its child still serves a TCP client', async () => {
 test('the dnsmasq of a nested server, which has the same arguments, is left alone', async () => {
   const own = oldestOf('dnsmasq');
   const configuration = `--conf-file=${inDaemon('networks/help0/dnsmasq.raw')}`;
-  const inside = `ip link set lo up; exec dnsmasq --keep-in-foreground --pid-file= --log-facility=- ${configuration}`;
-  const nested = spawn('unshare', ['--net', '--pid', '--kill-child', 'sh', '-c', inside]);
+  const inside = `ip link set lo up; exec dnsmasq --no-daemon ${configuration}`;
+  // With that option it stays root, and so it ends with `unshare`.
+  const nested = spawn('unshare', ['--net', '--pid', '--kill-child', 'sh', '-c', inside], { stdio: 'ignore' });
   try {
     await until(() => site.processesOf('dnsmasq').length > 1, PATIENCE_MS, 'the nested dnsmasq');
     const other = site.processesOf('dnsmasq').find(({ pid }) => pid !== own.pid);

@@ -1,6 +1,6 @@
 /** Generated from the declarations of the helpers. The server begins on release 0.4.0, and each test builds on those before it. */
-import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync, readlinkSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { InstanceOutput } from '@incus/api/instances/instance-output.js';
@@ -22,7 +22,9 @@ let site: HelperSite;
 const instanceOf = (kind: HelperKindName): string => (HELPER_KINDS[kind].owner === 'VM' ? 'vm' : 'app');
 const restartFinding = (name: string): string =>
   site.findings('restart').find(({ entity_url }) => entity_url.endsWith(name))?.message ?? '';
-const isOld = ({ pid }: ProcessIdentity): boolean => readlinkSync(`/proc/${pid}/exe`).endsWith('(deleted)');
+/** An old worker may have ended since it was listed. */
+const isOld = ({ pid }: ProcessIdentity): boolean =>
+  spawnSync('readlink', [`/proc/${pid}/exe`], { encoding: 'utf8' }).stdout.includes('(deleted)');
 const untilHaproxyIsNew = (timeoutMs: number): Promise<void> =>
   until(() => ![...site.processesOf('ingress'), ...site.processesOf('egress')].some(isOld), timeoutMs, 'the new HAProxy', 500);
 
