@@ -221,13 +221,8 @@ export function stockDaemon70(cache, say = console.log) {
   const state = join(cache, 'stock-daemon-7.0-apt');
   if (!unpack(['incus-base', 'patchelf', ...LIBRARIES_70], { root, state, suites: ['trixie-backports', 'trixie'] }, say)) return undefined;
   rmSync(state, { recursive: true });
-  const lib = join(root, 'usr/lib/x86_64-linux-gnu');
-  const [loader, unpacked] = [join(lib, 'ld-linux-x86-64.so.2'), join(root, 'usr/libexec/incus/incusd')];
-  /** @param {string[]} change */
-  const patch = (...change) => execFileSync(loader, ['--library-path', lib, join(root, 'usr/bin/patchelf'), ...change, unpacked]);
-  // Unlike RUNPATH, RPATH also holds for the libraries that libraries load. In any other order, patchelf 0.18 breaks the program.
-  patch('--force-rpath', '--set-rpath', lib);
-  patch('--set-interpreter', loader);
+  const unpacked = join(root, 'usr/libexec/incus/incusd');
+  bindToLibraries(root, unpacked);
   execFileSync(unpacked, ['--version']);
   renameSync(unpacked, daemon);
   return daemon;
@@ -304,6 +299,53 @@ export function newerQemu(cache, suite, say = console.log) {
     writeFileSync(join(programs, name), script, { mode: 0o755 });
   }
   return programs;
+}
+
+/**
+ * The HAProxy of a newer Debian, with its libraries. A reload executes the program again, so their paths are written into it.
+ * @param {string} cache
+ * @param {string} suite
+ * @param {Say} say
+ * @returns {string | undefined} A directory with the program, for the front of PATH.
+ */
+export function newerHaproxy(cache, suite, say = console.log) {
+  const base = resolve(cache, `haproxy-${suite}`);
+  const [root, programs, state] = [join(base, 'root'), join(base, 'bin'), join(base, 'apt')];
+  if (existsSync(join(programs, 'haproxy'))) return programs;
+  say(`Fetching HAProxy from ${suite} (unpacked beside the tests, not installed)`);
+  const place = { root, state, withDependencies: true };
+  if (process.arch !== 'x64' || !unpack(['haproxy', 'patchelf'], { ...place, suites: [suite] }, say)) return undefined;
+  rmSync(state, { recursive: true });
+  const unpacked = join(root, 'usr/sbin/haproxy');
+  bindToLibraries(root, unpacked);
+  mkdirSync(programs, { recursive: true });
+  renameSync(unpacked, join(programs, 'haproxy'));
+  return programs;
+}
+
+/** Makes a program load the libraries below `root`, which also has patchelf. @param {string} root @param {string} program */
+function bindToLibraries(root, program) {
+  const lib = join(root, 'usr/lib/x86_64-linux-gnu');
+  const loader = join(lib, 'ld-linux-x86-64.so.2');
+  /** @param {string[]} change */
+  const patch = (...change) => execFileSync(loader, ['--library-path', lib, join(root, 'usr/bin/patchelf'), ...change, program]);
+  // Unlike RUNPATH, RPATH also holds for the libraries that libraries load. In any other order, patchelf 0.18 breaks the program.
+  patch('--force-rpath', '--set-rpath', lib);
+  patch('--set-interpreter', loader);
+}
+
+/**
+ * Unpacks nginx and Apache, the backends in the tests of routes.
+ * @param {string} cache
+ * @param {Say} say
+ * @returns {string | undefined} The directory that they are in.
+ */
+export function webServers(cache, say = console.log) {
+  const root = resolve(cache, 'web-servers');
+  if (['usr/sbin/nginx', 'usr/sbin/apache2'].every((path) => existsSync(join(root, path)))) return root;
+  say('Fetching nginx and Apache from bookworm (unpacked beside the tests, not installed)');
+  const packages = ['nginx', 'apache2-bin', 'libapr1', 'libaprutil1'];
+  return isRoot() && unpack(packages, { root, state: join(cache, 'web-servers-apt'), suites: ['bookworm'] }, say) ? root : undefined;
 }
 
 /**
