@@ -49,8 +49,11 @@ const [relay, first, renewed] = [certificateFor('_relay'), certificateFor('a.lan
 
 function converge(certificates: readonly ProxiedCertificate[], targets = [APP], httpPort = 80): Promise<void> {
   const route = { id: 'a1', name: 'a.lan', projectId: 1, targets, waitsUntilMs: Date.now() + 60_000, lastResort: undefined };
+  const settings = { addresses: [ADDRESS], floatingAddress: undefined, httpPort, httpsPort: 443 };
   const wanted = {
-    listeners: listenersOf({ addresses: [ADDRESS], floatingAddress: undefined, httpPort, httpsPort: 443 }, ''),
+    listeners: listenersOf(settings, ''),
+    settings,
+    members: [],
     relay: { own: relay.pem, trusted: [relay.ca] },
     thumbprint: 'print',
   };

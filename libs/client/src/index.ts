@@ -24,7 +24,7 @@ export type { CommandOptions, CommandOutput, RunOptions } from './resources/inst
 export type { FileFacts, FileOptions, InstanceFiles } from './resources/instance-files.js';
 export type { ImageChoice, Instances, NewInstance, RunOnceOptions, StopOptions } from './resources/instances.js';
 export type { HistoryOptions, Operations } from './resources/operations.js';
-export type { RouteListOptions, Routes } from './resources/routes.js';
+export type { RouteChange, RouteListOptions, Routes } from './resources/routes.js';
 export type { RouteCertificates } from './resources/route-certificates.js';
 // The objects of the API.
 export type { Certificate } from '@incus/api/access/certificate.js';
@@ -44,7 +44,8 @@ export type { EgressReason, EgressRefusal, InstanceEgress } from '@incus/api/ins
 export type { EgressReport } from './resources/instance-egress.js';
 export type { Profile } from '@incus/api/projects/profile.js';
 export type { Project } from '@incus/api/projects/project.js';
-export type { Route, RouteBackend, RouteCheck, RouteStatus } from '@incus/api/ingress/route.js';
+export type { Route, RouteBackend, RouteCheck, RouteLogEntry, RouteStatus } from '@incus/api/ingress/route.js';
+export type { RouteOptions } from '@incus/api/ingress/route-options.js';
 export type { RouteCertificate, RouteCertificateSource, RouteCertificatesPost } from '@incus/api/ingress/route-certificate.js';
 export type { Server } from '@incus/api/server/server.js';
 export type { StoragePool } from '@incus/api/storage/storage-pool.js';

@@ -138,4 +138,6 @@ export const OWN: readonly string[] = [
   'x_stack_policy',
   // `x_policy` in the restore of a snapshot, and `rewind_policy` in a restore in place and the rollback of a stack.
   'x_policy_rewind',
+  // The keys `ingress.routes.NAME.OPTION`, routes of the server, the check `request`, and `/1.0/x-route-log`.
+  'x_route_options',
 ];

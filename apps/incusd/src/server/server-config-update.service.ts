@@ -10,6 +10,8 @@ import { compressionError } from '@incus/drivers/image/packing/image-pack.js';
 import { checkTpmAuthority } from '@incus/drivers/instance/qemu/devices/tpm-certificates.js';
 import { changedValues } from '@incus/api/values/stored-values.js';
 import { nameLookups } from '@incus/drivers/host/network/name-lookups.js';
+import { ROUTES_KEY } from '@incus/api/ingress/route-config.js';
+import { requireServerRoutesAllowed } from '@incus/db/repositories/admission/route-claims.js';
 import type { View } from '@incus/db/store/store.js';
 import type { Caller } from '../core/access/caller.js';
 import { authorizationScriptletError } from '../core/access/scriptlet/authorization-scriptlet.js';
@@ -21,6 +23,7 @@ import { ServerConfigService } from './server-config.service.js';
 import { ConfiguredListeners } from './configured-listeners.js';
 import { ListenerChecks } from '../networks/listeners/listener-checks.js';
 import { requireFreeIngressPorts } from './ingress-claims.js';
+import { checkServerRoutes } from './server-routes.js';
 import { requireFloatingApi, requireOwnFloatingPort } from './https-listener.js';
 
 /** `PUT` and `PATCH` of `/1.0`. */
@@ -57,15 +60,20 @@ export class ServerConfigUpdate {
     requireOwnFloatingPort(after);
     await this.addresses.requireFreeForServices(before, after);
     const hostAddresses = this.addresses.hostAddresses();
-    const requirePorts = (view: View): void => requireFreeIngressPorts(view, before, after, hostAddresses);
-    this.stored.rehearse(requirePorts);
+    checkServerRoutes(before, after, hostAddresses);
+    if (after[ROUTES_KEY] && !before[ROUTES_KEY]) this.peers.gate.require('routeOptions', 'give the server a route');
+    const requireClaims = (view: View): void => {
+      requireFreeIngressPorts(view, before, after, hostAddresses);
+      requireServerRoutesAllowed(view, before, after);
+    };
+    this.stored.rehearse(requireClaims);
     await this.daemonStorage.validate(before, after);
     for (const follower of this.stored.followers) await follower.check(before, after);
     await Undo.run(async (undo) => {
       await this.listeners.follow(undo, before, after);
       const delta = difference(before, after);
       // As in Incus, the lifecycle event is sent even if no value has changed.
-      await this.daemonStorage.follow(before, after, () => this.stored.save(caller, delta, requirePorts));
+      await this.daemonStorage.follow(before, after, () => this.stored.save(caller, delta, requireClaims));
     });
     await this.listeners.followSaved(caller, before, after);
     for (const follower of this.stored.followers) await follower.followSaved(caller, before, after);

@@ -25,6 +25,7 @@ export function supportedExtensions(gate?: Pick<VersionGate, 'has'>): readonly s
     ...unless('workflows', ['x_backup_restore_restart']),
     ...unless('stackCommands', ['x_stack_commands']),
     ...unless('policyRewinds', ['x_policy_rewind']),
+    ...unless('routeOptions', ['x_route_options']),
     ...unless('stackPolicy', ['x_stack_policy']),
     ...unless('stacks', ['x_stacks']),
     ...unless('protectionSetup', ['x_protection_setup']),

@@ -1,6 +1,6 @@
 /** Lists of domains, as in `restricted.ingress.domains` and `ingress.private_domains`. A domain includes all names below it. */
 import { type Check, listOf } from '../values/value-checks.js';
-import { hostNameError } from './route-config.js';
+import { DEFAULT_HOST, hostNameError } from './route-config.js';
 
 export const GRANTS_KEY = 'restricted.ingress.domains';
 
@@ -17,3 +17,9 @@ export const parseDomains = (value = ''): string[] =>
     .filter((domain) => domain !== '');
 
 export const isInDomain = (host: string, domain: string): boolean => host === domain || host.endsWith(`.${domain}`);
+
+const PRIVATE_DOMAINS = ['localhost', 'localdomain', 'internal', 'lan', 'local', 'home', 'corp', 'home.arpa', 'incus'];
+
+/** No public CA signs it, and no public DNS has it. @param ownDomains Those of `ingress.private_domains`. */
+export const isPrivateName = (host: string, ownDomains: readonly string[]): boolean =>
+  host !== DEFAULT_HOST && (!host.includes('.') || [...PRIVATE_DOMAINS, ...ownDomains].some((domain) => isInDomain(host, domain)));

@@ -1,18 +1,23 @@
 /** The routes of an instance, as its configuration has them. Only what this file accepts reaches the proxy. */
-import { quote } from '../values/go-text.js';
+import { isTrue, quote } from '../values/go-text.js';
 import type { Check } from '../values/value-checks.js';
 import type { ConfigMap } from '../values/config-map.js';
+import { isRouteOption, type RouteOptionName, type RouteOptions } from './route-options.js';
 
 export const ROUTES_KEY = 'ingress.routes';
 export const ROUTES_MAX = 100;
+/** Its route gets the TLS connections of all names that have no other. */
+export const DEFAULT_HOST = '*';
 
 export interface RouteSpec {
   /** In lower case. `*.example.com` stands for one label. */
   readonly host: string;
   /** `/`, or whole segments without a slash at the end. */
   readonly path: string;
-  /** Where the instance serves plain HTTP. Undefined: the {@link imagePort} of its present image. */
+  /** Where the backend serves. Undefined: {@link portOf} chooses. */
   readonly port: number | undefined;
+  /** Undefined for a route that was read from its text alone. */
+  readonly options?: RouteOptions;
 }
 
 const LABEL = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
@@ -47,7 +52,6 @@ export function byRouteName<Spec extends RouteSpec>(routes: readonly Spec[]): Ma
   return groups;
 }
 
-/** The proxy speaks plain HTTP to instances. */
 const NOT_HTTP = [22, 443, 8443];
 
 /** The ports that may be meant by a route without one. @param exposed The value of `image.oci.ports`, which users can edit. */
@@ -61,6 +65,14 @@ export function imagePort(exposed: string): number {
   const [only = 80, ...others] = httpPortsOf(exposed);
   return others.length === 0 ? only : 80;
 }
+
+export const isPassthrough = ({ host, options }: Omit<RouteSpec, 'port'>): boolean => host === DEFAULT_HOST || isTrue(options?.passthrough);
+
+export const hasTlsBackend = (route: Omit<RouteSpec, 'port'>): boolean =>
+  isPassthrough(route) || route.options?.backend === 'https' || route.options?.backend === 'h2';
+
+/** @param exposed As for {@link imagePort}. */
+export const portOf = (route: RouteSpec, exposed: string): number => route.port ?? (hasTlsBackend(route) ? 443 : imagePort(exposed));
 
 export const withPort = (name: string, port: number | undefined): string => (port === undefined ? name : `${name}:${port}`);
 
@@ -83,7 +95,7 @@ export function parseRoute(text: string): RouteSpec | string {
   if (path.length > PATH_LENGTH_MAX) return `The path of route ${quote(text)} is longer than ${PATH_LENGTH_MAX} characters`;
   const wrong = path.split('/').find((segment, index) => index > 0 && !SEGMENT.test(segment));
   if (wrong !== undefined) return `The path of route ${quote(text)} cannot have the segment ${quote(wrong)}`;
-  return hostNameError(host) ?? { host, path: path || '/', port };
+  return (host === DEFAULT_HOST ? undefined : hostNameError(host)) ?? { host, path: path || '/', port };
 }
 
 const entriesOf = (value: string): string[] => value.split(/[\s,]+/).filter((entry) => entry !== '');
@@ -94,7 +106,39 @@ export const parseRoutes = (value = ''): RouteSpec[] =>
     .map(parseRoute)
     .filter((route) => typeof route !== 'string');
 
-export const routesOf = (config: ConfigMap | undefined): RouteSpec[] => parseRoutes(config?.[ROUTES_KEY]);
+/** Each option has a key of its own, so that a password can be hidden, and a client that knows no options keeps them. */
+export const optionKey = (name: string, option: string): string => `${ROUTES_KEY}.${name}.${option}`;
+
+export const isOptionKey = (key: string): boolean => key.startsWith(`${ROUTES_KEY}.`);
+
+/** Reads `ingress.routes.NAME.OPTION`. The name is not checked. */
+export function optionOfKey(key: string): { readonly name: string; readonly option: RouteOptionName } | undefined {
+  const [, name, option = ''] = /^ingress\.routes\.(.+)\.(\w+)$/.exec(key) ?? [];
+  return name !== undefined && isRouteOption(option) ? { name, option } : undefined;
+}
+
+/** With their options. */
+export function routesOf(config: ConfigMap = {}): RouteSpec[] {
+  const routes = parseRoutes(config[ROUTES_KEY]);
+  if (routes.length === 0) return routes;
+  const options = new Map<string, RouteOptions>();
+  for (const [key, value] of Object.entries(config)) {
+    const named = value === '' ? undefined : optionOfKey(key);
+    if (named !== undefined) options.set(named.name, { ...options.get(named.name), [named.option]: value });
+  }
+  return routes.map((route) => ({ ...route, options: options.get(routeName(route)) ?? {} }));
+}
+
+/** The keys that give an instance these routes. */
+export const routeKeys = (routes: readonly RouteSpec[]): ConfigMap =>
+  Object.fromEntries(
+    [
+      [ROUTES_KEY, formatRoutes(routes)] as const,
+      ...routes.flatMap((route) =>
+        Object.entries(route.options ?? {}).map(([option, value]) => [optionKey(routeName(route), option), value] as const),
+      ),
+    ].filter(([, value]) => value !== ''),
+  );
 
 /** Compares hosts and paths, not ports. */
 export function routesExcept(routes: readonly RouteSpec[], others: readonly RouteSpec[]): RouteSpec[] {
@@ -102,12 +146,17 @@ export function routesExcept(routes: readonly RouteSpec[], others: readonly Rout
   return routes.filter((route) => !names.has(routeName(route)));
 }
 
-/** The value keeps its spelling if it has these routes already. */
+/** The value keeps its spelling if it has these routes already. A route without the field `options` keeps those that it has. */
 export function withRoutes(config: ConfigMap, routes: readonly RouteSpec[]): ConfigMap {
-  const value = formatRoutes(routes);
-  if (value === formatRoutes(routesOf(config))) return config;
-  const { [ROUTES_KEY]: _former, ...others } = config;
-  return value === '' ? others : { ...others, [ROUTES_KEY]: value };
+  const present = routesOf(config);
+  const optionsOf = (route: RouteSpec): RouteOptions =>
+    route.options ?? present.find((one) => routeName(one) === routeName(route))?.options ?? {};
+  const keys = routeKeys(routes.map((route) => ({ ...route, options: optionsOf(route) })));
+  const spelling = config[ROUTES_KEY];
+  if (spelling !== undefined && formatRoutes(routes) === formatRoutes(present)) keys[ROUTES_KEY] = spelling;
+  const former = Object.keys(config).filter((key) => key === ROUTES_KEY || isOptionKey(key));
+  if (former.length === Object.keys(keys).length && former.every((key) => config[key] === keys[key])) return config;
+  return { ...Object.fromEntries(Object.entries(config).filter(([key]) => !former.includes(key))), ...keys };
 }
 
 export const routesError: Check = (value) => {

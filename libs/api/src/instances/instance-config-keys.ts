@@ -50,7 +50,8 @@ import {
   VOLATILE,
 } from './instance-guards.js';
 import { GRANTS_KEY } from '../ingress/domains.js';
-import { ROUTES_KEY, routesError } from '../ingress/route-config.js';
+import { optionOfKey, ROUTES_KEY, routesError } from '../ingress/route-config.js';
+import { ROUTE_OPTIONS } from '../ingress/route-options.js';
 import { LIFETIME_KEYS, lifetimeError, NEVER } from './lifetime.js';
 import { EGRESS_KEY, egressListError } from './egress-config.js';
 
@@ -416,6 +417,8 @@ export function instanceConfigKey(key: string): InstanceConfigKey | undefined {
     const check = VOLATILE_SUFFIXES.find(([suffix]) => key.endsWith(suffix))?.[1];
     return check && any(guarded(VOLATILE, check));
   }
+  const option = optionOfKey(key)?.option;
+  if (option !== undefined) return any((option === 'password' ? secret : safe)(optional(ROUTE_OPTIONS[option].check)), { isLive: true });
   if (key.startsWith('environment.')) return any(secret(environmentValue), { isLive: true });
   // The older names of `cloud-init.*`.
   if (/^user\.(network-config|user-data|vendor-data)$/.test(key)) return any(secret(anything), { isLive: true });

@@ -1,4 +1,6 @@
 import type { KeyTexts } from '../values/key-text.js';
+import { optionKey } from '../ingress/route-config.js';
+import { ROUTE_OPTION_NAMES, type RouteOptionName, routeOptionText } from '../ingress/route-options.js';
 import { BACKUP_TEXTS, INSTANCE_BACKUP_TEXTS } from '../values/backup-keys.js';
 import { HEALTH_CHECK_TEXTS } from './health-check.js';
 import { STOCK_VOLATILE_KEYS } from './instance-config-keys.js';
@@ -260,10 +262,15 @@ export const INSTANCE_CONFIG_TEXTS = {
   'volatile.uuid.generation': ['Changes when the instance returns to an earlier state, for example to a snapshot.'],
 } satisfies KeyTexts;
 
+const ROUTE_OPTION_TEXTS = Object.fromEntries(
+  ROUTE_OPTION_NAMES.filter((name) => name !== 'to').map((name) => [optionKey('*', name), [routeOptionText(name)]]),
+) as Readonly<Record<`ingress.routes.*.${Exclude<RouteOptionName, 'to'>}`, [string]>>;
+
 /** Keys with a part that users choose. */
 export const INSTANCE_PATTERN_TEXTS = {
   'environment.*': ['Environment variable for commands that are run in the instance.'],
   'image.*': ['Property of the image that the instance was made from.'],
+  ...ROUTE_OPTION_TEXTS,
   'initial.nvram.*': ['UEFI variable `GUID.NAME` of a new NVRAM, as JSON with `data` and `attributes`.'],
   'initial.nvram-binary.*': ['UEFI variable `GUID.NAME` of a new NVRAM, as `BASE64` or `ATTRIBUTES:BASE64`.'],
   'smbios11.*': ['SMBIOS type 11 (OEM) string of the VM.'],

@@ -13,7 +13,9 @@ export const roleOfKey = ruleFinder({
   deadline: 'lifetime.* volatile.lifetime.*',
   snapshots: 'snapshots.*',
   protection: 'security.protection.*',
-  content: `agent.nic_config boot.* cloud-init.* cluster.evacuate environment.* healthcheck.* image.* ingress.routes initial.* limits.*
+  // Each key stays or comes back by itself, because the routes differ.
+  visitors: 'ingress.routes.*.allow ingress.routes.*.password',
+  content: `agent.nic_config boot.* cloud-init.* cluster.evacuate environment.* healthcheck.* image.* ingress.routes* initial.* limits.*
     linux.* migration.* nvidia.* oci.* placement.* raw.* security.agent.metrics security.bpffs.* security.csm security.guestapi*
     security.idmap.* security.iommu security.nesting security.privileged security.secureboot security.sev* security.syscalls.*
     security.tags smbios11.* systemd.credential* user.* volatile.*`,

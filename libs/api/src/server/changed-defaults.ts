@@ -76,6 +76,12 @@ export const CHANGED_DEFAULTS: readonly ChangedDefault[] = [
     now: 'A new disk is refused if an option in its `raw.mount.options` cannot be applied',
   },
   { key: 'cluster.healing_stalled_pools', since: 26, former: 'false', now: 'Healing fails over the instances of a pool that has stalled' },
+  {
+    key: 'ingress.private_visitors',
+    since: 26,
+    former: 'false',
+    now: 'A route with a private name, such as `nas.lan`, refuses visitors with public addresses',
+  },
   { key: 'instances.disk.later_mounts', since: 26, former: 'true', now: 'A disk does not show what the host mounts below it later' },
 ];
 

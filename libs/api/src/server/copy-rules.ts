@@ -16,7 +16,7 @@ interface Layer {
 }
 
 export const copyRuleOfKey = ruleFinder<CopyRule>({
-  identity: 'ingress.routes oci.network placement.*',
+  identity: 'ingress.routes* oci.network placement.*',
   outside: `backups.* boot.* cluster.evacuate healthcheck.restart nvidia.* oci.dns.domain oci.dns.nameservers oci.dns.search oci.hosts
     raw.lxc raw.qemu* replication.* security.protection.delete security.tags snapshots.* volatile.*.bus volatile.*.hwaddr volatile.*.name
     lifetime.*`,

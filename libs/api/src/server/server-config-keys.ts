@@ -8,7 +8,9 @@ import { parseInteger, quote } from '../values/go-text.js';
 import { type Check, inRange, isArchitecture, isBool, isIp, isIpv4, listOf, oneLine, oneOf, optional } from '../values/value-checks.js';
 import { DEFAULT_MAC_PATTERN, isMacPattern } from '../values/mac-pattern.js';
 import { domainsError } from '../ingress/domains.js';
-import { ingressAddressError } from '../ingress/settings.js';
+import { optionOfKey, routesError } from '../ingress/route-config.js';
+import { ROUTE_OPTIONS, type RouteOptionName } from '../ingress/route-options.js';
+import { ingressAddressError, trustedProxiesError } from '../ingress/settings.js';
 import { egressListError } from '../instances/egress-config.js';
 
 export interface ServerConfigKey {
@@ -227,6 +229,12 @@ const KEYS = {
   'ingress.http_port': global({ type: 'int', default: '80', check: optional(inRange(1, 65_535)) }),
   'ingress.https_port': global({ type: 'int', default: '443', check: optional(inRange(1, 65_535)) }),
   'ingress.private_domains': global({ check: optional(domainsError) }),
+  'ingress.private_visitors': global({ type: 'bool', default: 'true' }),
+  'ingress.proxy_protocol': global({ type: 'bool', default: 'false' }),
+  'ingress.public_http_port': global({ type: 'int', check: optional(inRange(1, 65_535)) }),
+  'ingress.public_https_port': global({ type: 'int', check: optional(inRange(1, 65_535)) }),
+  'ingress.routes': global({ check: routesError }),
+  'ingress.trusted_proxies': global({ check: trustedProxiesError }),
 
   'instances.disk.any_options': global({ type: 'bool', default: 'false' }),
   'instances.disk.later_mounts': global({ type: 'bool', default: 'false' }),
@@ -303,11 +311,21 @@ export const LOGGING_KEYS: Readonly<Record<string, ServerConfigKey>> = {
   types: global({ default: 'lifecycle,logging', check: optional(listOf(oneOf('lifecycle', 'logging', 'network-acl', 'audit'))) }),
 };
 
+/** The key of an option of one of the server's own routes. */
+export const routeOptionKey = (option: RouteOptionName): ServerConfigKey =>
+  global({
+    type: ROUTE_OPTIONS[option].type === 'bool' ? 'bool' : 'string',
+    sensitive: option === 'password',
+    check: optional(ROUTE_OPTIONS[option].check),
+  });
+
 export const isSecretServerKey = (key: string): boolean => serverConfigKey(key)?.sensitive === true;
 
 /** @returns Undefined for `user.*` and for keys that do not exist. */
 export function serverConfigKey(key: string): ServerConfigKey | undefined {
   if (isServerConfigKey(key)) return KEYS[key];
+  const option = optionOfKey(key)?.option;
+  if (option !== undefined) return routeOptionKey(option);
   const [, ofTarget = ''] = /^logging\.[^.]+\.(.+)$/.exec(key) ?? [];
   return Object.hasOwn(LOGGING_KEYS, ofTarget) ? LOGGING_KEYS[ofTarget] : undefined;
 }

@@ -127,6 +127,14 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'ingress.https_port': 'Port on which the proxy serves routes.',
   'ingress.private_domains':
     "Domains whose routes get certificates from the cluster's CA instead of ACME, separated by commas. Names such as `.internal` and `.lan` always do.",
+  'ingress.private_visitors':
+    'A route with a private name, such as `nas.lan`, takes only [visitors](../networks/route-options.md#who-may-visit) with private addresses, unless it has `allow`.',
+  'ingress.proxy_protocol': 'The trusted proxies begin each connection with the PROXY protocol, and their headers do not count.',
+  'ingress.public_http_port': 'Port at which visitors reach `ingress.http_port` through a router.',
+  'ingress.public_https_port': 'Port at which visitors reach `ingress.https_port` through a router. Redirects and URLs have it.',
+  'ingress.routes': '[Routes to targets that are no instances](../networks/route-options.md#targets-that-are-no-instances).',
+  'ingress.trusted_proxies':
+    'Addresses and subnets of [proxies in front](../networks/ingress.md#behind-a-router-a-tunnel-or-a-cdn), whose `X-Forwarded-For` and `X-Forwarded-Proto` count.',
 
   'instances.import.force': '`incus import` accepts a [guest with a blocker](../instances/import-vms.md#whole-guests), as with `--force`.',
   'instances.keep_host_paths':

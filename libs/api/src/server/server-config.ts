@@ -2,6 +2,7 @@ import { invalid } from '@incus/base/fault.js';
 import { because, type RefusalDetail } from '@incus/base/refusal.js';
 import { shellCommand } from '@incus/base/shell-command.js';
 
+import { optionOfKey } from '../ingress/route-config.js';
 import type { ConfigMap } from '../values/config-map.js';
 import { isTrue, parseInteger } from '../values/go-text.js';
 import { removalNote } from '../values/removed-keys.js';
@@ -48,7 +49,8 @@ function keyRemedy(key: string, reason: string): RefusalDetail {
 }
 
 /** The text for a key that cannot take a value. */
-export const serverConfigError = (key: string, value: string, reason: string): string => `cannot set '${key}' to '${value}': ${reason}`;
+export const serverConfigError = (key: string, value: string, reason: string): string =>
+  optionOfKey(key)?.option === 'password' ? `cannot set '${key}': ${reason}` : `cannot set '${key}' to '${value}': ${reason}`;
 
 /** Listen addresses among the changes that name a host. The daemon refuses a change whose host does not resolve. */
 export function hostsToResolve(changes: Readonly<ConfigMap>): { readonly key: string; readonly value: string; readonly host: string }[] {

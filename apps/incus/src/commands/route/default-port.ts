@@ -1,4 +1,4 @@
-import { httpPortsOf, routeName, routesOf, type RouteSpec } from '@incus/api/ingress/route-config.js';
+import { hasTlsBackend, httpPortsOf, routeName, routesOf, type RouteSpec } from '@incus/api/ingress/route-config.js';
 import { IMAGE_PORTS_KEY } from '@incus/api/instances/oci-config.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 
@@ -6,6 +6,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 export function defaultPort(config: ConfigMap, route: RouteSpec): number | undefined {
   const present = routesOf(config).find((one) => routeName(one) === routeName(route));
   if (present !== undefined) return present.port;
+  if (hasTlsBackend(route) || route.options?.redirect || route.options?.to) return undefined;
   const exposed = httpPortsOf(config[IMAGE_PORTS_KEY] ?? '');
   if (exposed.length > 1)
     throw new Error(`The image exposes the ports ${exposed.join(', ')}. Name the one for HTTP, as in ${routeName(route)}:${exposed[0]}`);

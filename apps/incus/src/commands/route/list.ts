@@ -7,7 +7,7 @@ import type { Column } from '../../output/columns.js';
 import { withLocalTimes } from '../../output/dates.js';
 import { checkListFormat } from '../../output/render.js';
 import { printObjects } from '../objects/listing.js';
-import { backendsOf, problemsOf } from './route-text.js';
+import { backendsOf, optionTexts, problemsOf } from './route-text.js';
 
 const DEFAULT_COLUMNS = 'ubsp';
 const COLUMNS: Readonly<Record<string, Column<Route>>> = {
@@ -15,6 +15,7 @@ const COLUMNS: Readonly<Record<string, Column<Route>>> = {
   n: { name: 'NAME', show: (it) => it.name },
   u: { name: 'URL', show: (it) => it.url },
   b: { name: 'BACKENDS', show: (it) => backendsOf(it).join('\n') },
+  o: { name: 'OPTIONS', show: (it) => optionTexts(it).join('\n') },
   s: { name: 'STATUS', show: (it) => it.status.toUpperCase() },
   p: {
     name: 'PROBLEMS',
@@ -39,6 +40,7 @@ Columns (-c):
   n - Host and path
   u - URL
   b - Instances and their ports
+  o - Options
   s - Status
   p - Checks that are not in order`,
   example: `incus route list web

@@ -63,6 +63,7 @@ export function needOf(method: string, path: readonly string[], reads: boolean):
     case 'x-image-updates':
     case 'x-instances':
     case 'x-routes':
+    case 'x-route-log':
     case 'x-instance-glances':
       return reads ? { entitlement: 'can_view', type: 'instance', name: '', isList: true, isFiltered: true } : EVERYTHING;
     case 'x-backup-jobs':

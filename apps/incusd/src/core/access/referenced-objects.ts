@@ -15,7 +15,7 @@ import type { Caller } from './caller.js';
 import { FEATURE_OF, type ObjectRef, projectObject } from './entitlements.js';
 import { seesInherited } from './rights.js';
 import { isDependentDisk } from '@incus/api/devices/devices.js';
-import { addedRoutes } from '@incus/db/repositories/admission/route-claims.js';
+import { changedRoutes } from '@incus/db/repositories/admission/route-claims.js';
 import { sharedHostRefusal } from './route-rights.js';
 
 /** Rights on the objects that the body of a request names. `decide.ts` has checked only those in its path. */
@@ -60,7 +60,7 @@ export function demandReferences(view: View, caller: Caller, project: string, af
   for (const disk of devices.filter((device) => isDependentDisk(device) && !dependent.has(accessOf(device))))
     demand(caller, 'can_edit', customVolume(view, project, disk['pool'] ?? '', disk['source'] ?? ''));
   demandForkVolumes(view, caller, project, after, before);
-  for (const { host } of addedRoutes(after.config, before?.config)) {
+  for (const { host } of changedRoutes(after.config, before?.config)) {
     const refusal = sharedHostRefusal(view, caller, project, host);
     if (refusal !== undefined) throw refusal;
   }

@@ -2,15 +2,24 @@ import { Fault } from '@incus/base/fault.js';
 import { because } from '@incus/base/refusal.js';
 import { ROUTES_KEY } from '@incus/api/ingress/route-config.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { overlappingClaims } from '@incus/db/repositories/ingress/routes.repository.js';
+import { overlappingClaims, type RouteClaim } from '@incus/db/repositories/ingress/routes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { may } from './authorizer.js';
 import type { Caller } from './caller.js';
+import { SERVER } from './entitlements.js';
+import { sees } from './rights.js';
 
-/** A new route takes requests from the other routes of its host, and gets their cookies whatever its path. */
+/** A route of the server is part of its configuration. */
+export const seesClaim = (caller: Caller, { project, instance }: RouteClaim): boolean =>
+  instance === ''
+    ? may(caller, 'can_edit', SERVER) || may(caller, 'can_view_sensitive', SERVER)
+    : sees(caller, 'instance', project, instance);
+
+/** A new route takes requests from the other routes of its host, and gets their cookies whatever its path. Its options apply to its sharers. */
 export function sharedHostRefusal(view: View, caller: Caller, project: string, host: string): Fault | undefined {
   const holders = overlappingClaims(view, host).filter((claim) => claim.project === project);
-  if (holders.every(({ instance: name }) => may(caller, 'can_edit', { type: 'instance', project, name }))) return undefined;
+  if (holders.every(({ instance: name }) => may(caller, 'can_edit', name === '' ? SERVER : { type: 'instance', project, name })))
+    return undefined;
   return new Fault(
     'forbidden',
     `Host ${quote(host)} overlaps a route of an instance that you may not edit`,

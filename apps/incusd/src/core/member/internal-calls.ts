@@ -1,4 +1,6 @@
 import { z } from 'zod';
+import type { RouteLogEntry } from '@incus/api/ingress/route.js';
+import type { TrialResult } from '@incus/drivers/haproxy/ingress/route-trial.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { StatusCode } from '@incus/api/values/envelope.js';
 import { configMap, devicesMap, integer, text } from '@incus/api/values/go-json.schema.js';
@@ -192,6 +194,22 @@ export const INTERNAL_CALLS = {
   hostPorts: { method: 'GET', path: '/internal/cluster/host-ports', reply: json<readonly HostPort[]>(), isRepeatable: true },
   /** Answers when the member's proxy for routes follows the database. */
   applyProxy: { method: 'POST', path: '/internal/cluster/apply-proxy', reply: json<undefined>(), isRepeatable: true },
+  /** The newest entries that the member's proxy has for a route. */
+  routeLog: {
+    method: 'POST',
+    path: '/internal/cluster/route-log',
+    request: z.object({ id: text, limit: z.number() }),
+    reply: json<readonly Omit<RouteLogEntry, 'location'>[]>(),
+    isRepeatable: true,
+  },
+  /** Sends one request for each route through the member's proxy. Answers with the results in the same order. */
+  tryRoutes: {
+    method: 'POST',
+    path: '/internal/cluster/try-routes',
+    request: z.object({ routes: z.array(z.object({ host: text, path: text, isPassthrough: z.boolean() })) }),
+    reply: json<readonly TrialResult[]>(),
+    isRepeatable: true,
+  },
   /** Fails if the member could not run the proxy for routes with these keys of the server. Answers with the addresses that it lacks. */
   checkProxy: {
     method: 'POST',

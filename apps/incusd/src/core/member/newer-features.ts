@@ -10,6 +10,7 @@ import { OCI_NETWORK_RULES } from '@incus/api/instances/oci-network.js';
 import { OCI_PROCESS_RULES } from '@incus/api/instances/oci-process.js';
 import { EXIT_STATUS_KEY, RESTART_POLICY_KEY } from '@incus/api/instances/restart-policy.js';
 import { loggingTargets } from '@incus/api/server/logging-config.js';
+import { DEFAULT_HOST, parseRoutes, ROUTES_KEY } from '@incus/api/ingress/route-config.js';
 import type { CallName } from './internal-calls.js';
 import { BACKUP_RULES, INSTANCE_BACKUP_RULES } from '@incus/api/values/backup-keys.js';
 import { isCephfsDisk, isTmpfsDisk } from '@incus/api/devices/devices.js';
@@ -141,6 +142,9 @@ const syslogValues: Uses = ({ config }) =>
     return newer.flatMap((value) => (value === undefined ? [] : [`${quote(value)} for logging target ${quote(name)}`]));
   });
 
+const defaultRoute: Uses = ({ config }) =>
+  parseRoutes(config[ROUTES_KEY]).some(({ host }) => host === DEFAULT_HOST) ? [`the route "${DEFAULT_HOST}"`] : [];
+
 /** Keys, values and device options. Cluster members are not checked against them. */
 export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] = [
   // With it, members also send and need the forwarded headers for the caller's certificate and claims.
@@ -162,6 +166,9 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('instances.import.force'), 26],
   [key('instances.keep_host_paths'), 26],
   [key('notifications.always_resolved'), 26],
+  [keysBelow(`${ROUTES_KEY}.`), 26],
+  [defaultRoute, 26],
+  ...['private_visitors', 'proxy_protocol', 'public_', 'trusted_proxies'].map((name) => [keysBelow(`ingress.${name}`), 26] as const),
   [keysBelow('apply.'), 25],
   [keysBelow('egress.'), 25],
   [keysBelow('ingress.'), 25],
@@ -377,6 +384,8 @@ export const NEWER_FEATURES = {
   stalledPoolFailover: 26,
   // Release 0.4.0 cannot move a group that has root disks in a shared pool.
   sharedGroupMoves: 26,
+  // Release 0.4.0 would serve a route without its password.
+  routeOptions: 26,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;
@@ -405,8 +414,10 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   poolAnswers: 23,
   prepareHandover: 23,
   recoveryPoint: 26,
+  routeLog: 26,
   startObstacles: 24,
   supportFiles: 19,
+  tryRoutes: 26,
   usage: 20,
   verify: 24,
 };

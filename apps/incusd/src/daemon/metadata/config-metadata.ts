@@ -10,7 +10,7 @@ import {
 import { INSTANCE_CONFIG_TEXTS, INSTANCE_PATTERN_TEXTS, PROCESS_LIMIT_TEXTS } from '@incus/api/instances/instance-config-texts.js';
 import { type KeyTexts, typeAccepted } from '@incus/api/values/key-text.js';
 import type { MetadataConfig, MetadataConfigKey, MetadataConfiguration } from '@incus/api/server/metadata.js';
-import { LOGGING_KEYS, SERVER_CONFIG_KEYS, type ServerConfigKey } from '@incus/api/server/server-config-keys.js';
+import { LOGGING_KEYS, routeOptionKey, SERVER_CONFIG_KEYS, type ServerConfigKey } from '@incus/api/server/server-config-keys.js';
 import { LOGGING_TEXTS, SERVER_CONFIG_TEXTS } from '@incus/api/server/server-config-texts.js';
 import { anything, type Check, isSize } from '@incus/api/values/value-checks.js';
 import { networkTypes } from '@incus/drivers/network/registry.js';
@@ -26,6 +26,8 @@ import { PROJECT_TEXTS } from '../../projects/project-texts.js';
 import { isLiveKey } from '@incus/api/instances/live-keys.js';
 import { BACKUP_TEXTS, BUCKET_BACKUP_KEYS } from '@incus/api/values/backup-keys.js';
 import { freeForm, type KeyRule } from '@incus/api/values/key-rules.js';
+import { optionKey } from '@incus/api/ingress/route-config.js';
+import { ROUTE_OPTION_NAMES, type RouteOptionName, routeOptionText } from '@incus/api/ingress/route-options.js';
 import { formOf } from './key-forms.js';
 import { isPolicyKey } from '@incus/api/instances/key-roles.js';
 
@@ -120,8 +122,14 @@ const serverGroup = (name: string): string => (SERVER_GROUPS.has(firstPart(name)
 
 function server(): Described {
   const ofTarget = (entry: readonly [string, unknown]): [string, never] => [`logging.NAME.${entry[0]}`, entry[1] as never];
-  const definitions: [string, ServerConfigKey][] = [...Object.entries(SERVER_CONFIG_KEYS), ...Object.entries(LOGGING_KEYS).map(ofTarget)];
-  const texts = [...Object.entries(SERVER_CONFIG_TEXTS), ...Object.entries(LOGGING_TEXTS).map(ofTarget)].map(
+  const ofRoutes = <T>(valueOf: (option: RouteOptionName) => T): [string, T][] =>
+    ROUTE_OPTION_NAMES.filter((option) => option !== 'shared').map((option) => [optionKey('NAME', option), valueOf(option)]);
+  const definitions: [string, ServerConfigKey][] = [
+    ...Object.entries(SERVER_CONFIG_KEYS),
+    ...Object.entries(LOGGING_KEYS).map(ofTarget),
+    ...ofRoutes(routeOptionKey),
+  ];
+  const texts = [...Object.entries(SERVER_CONFIG_TEXTS), ...Object.entries(LOGGING_TEXTS).map(ofTarget), ...ofRoutes(routeOptionText)].map(
     ([name, about]) => [name, about === undefined ? undefined : ([about] as const)] as const,
   );
   const facts = new Map(

@@ -8,10 +8,12 @@ import { link } from '../../core/access/caller.js';
 import { isValidAt, type RoutedHost, hostsWithWildcards, presentChoice } from './certificate-choice.js';
 import { caProblemIn, NO_LEGO } from './order-limits.js';
 import { type DueOrder, type HostPlan, planOrders } from './order-plan.js';
+import { isPassedThrough } from '../core/route-handling.js';
 import type { RouteRows } from '../core/route-rows.js';
 
 const WAITING: RouteCheck = { status: 'pending', message: 'The certificate is not issued yet' };
 const PROXY_OFF: RouteCheck = { status: 'pending', message: 'Certificates are issued once the proxy is on' };
+const PASSED: RouteCheck = { status: 'ok', message: 'TLS is passed through, so the backend has its own certificate' };
 const TRUST: RemedyAction = { label: "Trust the cluster's CA on your clients", command: 'incus route ca' };
 const ENABLE_ACME: RemedyAction = {
   label: "As an administrator, agree to the ACME CA's terms",
@@ -34,6 +36,7 @@ export function certificateChecks(view: View, rows: RouteRows, names: readonly s
   const byName = new Map(hosts.map((one) => [one.host, one]));
   const plans = planOrders(view, hosts, nowMs);
   return (name) => {
+    if (isPassedThrough(rows.claimsOf(name))) return PASSED;
     const host = byName.get(name);
     const plan = plans.get(name);
     return host === undefined || plan === undefined ? WAITING : checkOf(host, plan, nowMs);

@@ -5,6 +5,7 @@ import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { clock } from '../../core/clock.js';
+import { isPassedThrough } from '../core/route-handling.js';
 import type { RouteRows } from '../core/route-rows.js';
 
 export interface RoutedHost {
@@ -53,10 +54,11 @@ function byQuality({ caUrl, nowMs, mayBeValid }: Choice): (a: RouteCertificateRe
     b.id - a.id;
 }
 
-/** A host with its certificates. Undefined if it has no route. */
+/** A host with its certificates. Undefined if it has no route, or passes TLS through. */
 export function routedHost(rows: RouteRows, host: string, choice: Choice): RoutedHost | undefined {
-  const claim = rows.claimsOf(host).at(-1);
-  if (claim === undefined) return undefined;
+  const claims = rows.claimsOf(host);
+  const claim = claims.at(-1);
+  if (claim === undefined || isPassedThrough(claims)) return undefined;
   const { projectId, project } = claim;
   const named = (name: string): RouteCertificateRecord[] => [...rows.certificatesNamed(name)].filter((one) => one.projectId === projectId);
   // The cluster's CA signs each host by name: clients refuse a wildcard such as `*.lan`.

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { messageOf } from '@incus/base/fault.js';
 import { memoized } from '@incus/base/memoized.js';
-import { GRANTS_KEY, isInDomain, parseDomains } from '@incus/api/ingress/domains.js';
+import { GRANTS_KEY, isPrivateName, parseDomains } from '@incus/api/ingress/domains.js';
 import { coversHost, wildcardOf } from '@incus/api/ingress/route-config.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
@@ -18,8 +18,6 @@ import { affectsOrders, domainsOf, orderOf, renewalMs } from '../../cluster/acme
 import { isValidAt, type RoutedHost } from './certificate-choice.js';
 import { OrderLimits, type Wait } from './order-limits.js';
 
-/** No public CA signs these. */
-const PRIVATE_DOMAINS = ['localhost', 'localdomain', 'internal', 'lan', 'local', 'home', 'corp', 'home.arpa', 'incus'];
 const UPLOAD_NOTICE_MS = 14 * 24 * 3600_000;
 
 export interface DueOrder extends Pick<NewOrder, 'host' | 'kind' | 'settings'> {
@@ -53,10 +51,10 @@ export const renewalMoments = (one: RouteCertificateRecord): number[] => [renewa
 export function settledNeeds(keys: ConfigMap, nowMs: number): (host: RoutedHost) => 'nothing' | 'private' | 'acme' | undefined {
   const config = new ServerConfigValues(keys);
   const caUrl = config.text('acme.ca_url');
-  const privateDomains = [...PRIVATE_DOMAINS, ...parseDomains(keys['ingress.private_domains'])];
+  const privateDomains = parseDomains(keys['ingress.private_domains']);
   return ({ host, candidates }) => {
     if (candidates.some((one) => suffices(one, caUrl, nowMs))) return 'nothing';
-    if (!host.includes('.') || privateDomains.some((domain) => isInDomain(host, domain))) return 'private';
+    if (isPrivateName(host, privateDomains)) return 'private';
     return config.bool('acme.agree_tos') ? undefined : 'acme';
   };
 }

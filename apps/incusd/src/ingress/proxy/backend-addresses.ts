@@ -6,6 +6,10 @@ import { listPortsOfInstance } from '@incus/db/repositories/networks/mesh.reposi
 import { findNetwork } from '@incus/db/repositories/networks/networks.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { ingressSettings } from '@incus/api/ingress/settings.js';
+import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { isListenedOn, listenersOf } from '@incus/drivers/haproxy/ingress/listeners.js';
+import type { GuardedBackend } from '@incus/drivers/network/firewall/backend-guard.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { Settings } from '../../core/config/settings.js';
@@ -19,6 +23,11 @@ import { networkDriver, type NetworkDrivers, NetworkDriversOf } from '../../netw
 const CONNECT_MS = 1_000;
 /** From the range for documentation. */
 const FAKE_ADDRESS = '192.0.2.1';
+/** Where a container with `oci.network=host` is reached. */
+const HOST_NETWORK = { address: '127.0.0.1', link: 'lo' };
+
+export const isOnHostNetwork = ({ address, link, isFormer }: GuardedBackend): boolean =>
+  address === HOST_NETWORK.address && link === HOST_NETWORK.link && !isFormer;
 
 export interface Reach {
   /** The instance that has the NICs: a different one with `oci.network`. */
@@ -53,6 +62,9 @@ export class BackendAddresses {
   /** Connects as the proxy would, so ACLs and the guest's firewall count. */
   async probe(host: string, port: number): Promise<PortAnswer> {
     if (this.settings.fake) return 'open';
+    const settings = ingressSettings(serverConfigNow(this.store));
+    // On the host's network, the proxy itself would answer.
+    if (settings !== undefined && isListenedOn(listenersOf(settings, ''), { address: host, port }, [])) return 'refused';
     const socket = connect({ host, port, timeout: CONNECT_MS }).unref();
     return new Promise<PortAnswer>((resolve) => {
       socket.once('connect', () => resolve('open'));
@@ -62,6 +74,8 @@ export class BackendAddresses {
   }
 
   private ofNics(view: View, instance: InstanceRecord): Reach['addresses'] {
+    if (instance.type === 'container' && instance.expandedConfig['oci.network'] === 'host')
+      return new Map([[HOST_NETWORK.address, HOST_NETWORK.link]]);
     const networkOf: NetworkOf = (project, { network, nictype, parent = '' }) => {
       if (network) return findNetwork(view, instance.location, effectiveProject(view, project, 'networks'), network);
       return nictype === 'bridged' ? findNetwork(view, instance.location, DEFAULT_PROJECT, parent) : undefined;

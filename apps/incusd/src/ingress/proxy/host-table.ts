@@ -4,6 +4,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
 import { invariant } from '@incus/base/invariant.js';
 import { readCertificatePem, type RouteCertificateRecord } from '@incus/db/repositories/ingress/route-certificates.repository.js';
+import { type RouteClaim, SERVER_ID } from '@incus/db/repositories/ingress/routes.repository.js';
+import type { Socket } from '@incus/drivers/haproxy/ingress/listeners.js';
 import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../../core/clock.js';
 import { checkOrEnd } from '../../core/full-pass-check.js';
@@ -13,12 +15,13 @@ import { routedHost, validityMoments } from '../certificates/certificate-choice.
 import { servingChoice } from '../certificates/served-certificates.js';
 import { QuietSpan } from '../core/quiet-span.js';
 import { type FollowedRoutes, RouteIndex } from '../core/route-index.js';
+import { isOnHostNetwork } from './backend-addresses.js';
 import { LocalBackends } from './local-backends.js';
 import { OwnProxy } from './own-proxy.js';
-import { type RouteFacts, routeTable, type TableRoute } from './route-table.js';
+import { type RouteFacts, routeTable, serverTarget, type TableRoute } from './route-table.js';
 
 /** What all hosts depend on. */
-export interface Surroundings extends Pick<RouteFacts, 'self' | 'relays'> {
+export interface Surroundings extends Pick<RouteFacts, 'self' | 'relays' | 'policy' | 'console'> {
   /** The value of `acme.ca_url`. */
   readonly caUrl: string;
 }
@@ -30,6 +33,13 @@ interface TableHost {
   readonly ownIds: readonly number[];
   /** Of the stored rows from which the proxies of all members derive its configuration. */
   readonly digest: bigint;
+}
+
+/** One for each port of the instance that gets requests of the route. */
+function watchedClaims(claim: RouteClaim): RouteClaim[] {
+  const { redirect, http_port: httpPort } = claim.options;
+  if (redirect) return [];
+  return httpPort ? [claim, { ...claim, port: Number(httpPort) }] : [claim];
 }
 
 /** What this member's proxy serves for each host. It decides again only for the hosts that a change concerns, and tells the driver. */
@@ -55,6 +65,15 @@ export class HostTable {
   /** A certificate has become valid, or has expired. */
   get isOutdated(): boolean {
     return !this.span.covers(clock.nowMs());
+  }
+
+  /** The targets of the server's own routes, and the ports of services on the host's network. Only administrators choose these. */
+  get hostSockets(): Socket[] {
+    const ofServer = this.index.rows.claimsOfInstance(SERVER_ID).flatMap(watchedClaims);
+    return [
+      ...ofServer.flatMap((claim) => serverTarget(claim, this.surroundings?.console) ?? []),
+      ...this.backends.guarded.filter(isOnHostNetwork),
+    ];
   }
 
   /** One call at a time. @param onChange Is called when a further update is needed, until {@link clear}. */
@@ -100,7 +119,7 @@ export class HostTable {
     const ownIds = this.ownIdsOf(host, surroundings.self);
     for (const id of new Set([...(this.entries.get(host)?.ownIds ?? []), ...ownIds])) {
       const claims = rows.claimsOfInstance(id).filter(({ nodeId }) => nodeId === surroundings.self);
-      this.backends.follow(id, claims, rows.backendsOf(id));
+      this.backends.follow(id, claims.flatMap(watchedClaims), rows.backendsOf(id));
     }
     this.set(host, this.derive(host, surroundings));
   }
@@ -109,20 +128,20 @@ export class HostTable {
     return this.index.rows.claimsOf(host).flatMap(({ nodeId, instanceId }) => (nodeId === self ? instanceId : []));
   }
 
-  private derive(host: string, { self, relays, caUrl }: Surroundings): TableHost | undefined {
+  private derive(host: string, surroundings: Surroundings): TableHost | undefined {
     const { rows } = this.index;
-    const nowMs = clock.nowMs();
-    const routed = routedHost(rows, host, servingChoice(caUrl, nowMs));
-    if (routed === undefined) return undefined;
-    this.span.note(nowMs, routed.candidates.flatMap(validityMoments));
     const claims = rows.claimsOf(host);
-    const ownIds = this.ownIdsOf(host, self);
+    if (claims.length === 0) return undefined;
+    const nowMs = clock.nowMs();
+    const { candidates = [], served } = routedHost(rows, host, servingChoice(surroundings.caUrl, nowMs)) ?? {};
+    this.span.note(nowMs, candidates.flatMap(validityMoments));
+    const ownIds = this.ownIdsOf(host, surroundings.self);
     const reported = claims.flatMap(({ instanceId }) => rows.backendsOf(instanceId));
     const backends = [...reported, ...ownIds.flatMap((id) => this.backends.recordsOf(id))];
-    const stored = [claims, reported.filter(({ state }) => state === 'online'), routed.served?.id, routed.served?.fingerprint];
+    const stored = [claims, reported.filter(({ state }) => state === 'online'), served?.id, served?.fingerprint];
     return {
-      routes: routeTable({ self, claims, backends, relays }, this.entries.get(host)?.routes ?? [], nowMs),
-      certificate: routed.served,
+      routes: routeTable({ ...surroundings, claims, backends }, this.entries.get(host)?.routes ?? [], nowMs),
+      certificate: served,
       ownIds,
       digest: BigInt(`0x${hash('sha256', JSON.stringify(stored)).slice(0, 32)}`),
     };

@@ -6,14 +6,15 @@ import type { IngressSettings } from '@incus/api/ingress/settings.js';
 import { splitHostPort } from '@incus/base/host-port.js';
 import { selfSignedCertificate } from '@incus/client/self-signed.js';
 import { HaproxyProcess } from '@incus/drivers/haproxy/haproxy.process.js';
-import { RELAY_NAME } from '@incus/drivers/haproxy/ingress/ingress-config.js';
+import { RELAY_NAME } from '@incus/drivers/haproxy/ingress/config-words.js';
 import { IngressProxy, type WantedProxy } from '@incus/drivers/haproxy/ingress/ingress-proxy.js';
-import { listenersOf } from '@incus/drivers/haproxy/ingress/listeners.js';
+import { isListenedOn, listenersOf, type Socket } from '@incus/drivers/haproxy/ingress/listeners.js';
 import { readRecord, writeRecord } from '@incus/drivers/host/files/record-file.js';
 import { isPresent } from '@incus/drivers/host/lanes/files.js';
-import { absentAddresses } from '@incus/drivers/host/network/host-addresses.js';
+import { absentAddresses, hostAddresses } from '@incus/drivers/host/network/host-addresses.js';
 import { nameLookups } from '@incus/drivers/host/network/name-lookups.js';
 import { BackendGuard, type GuardedBackend } from '@incus/drivers/network/firewall/backend-guard.js';
+import { WorkerGuard } from '@incus/drivers/network/firewall/worker-guard.js';
 import { clock } from '../../core/clock.js';
 import { Settings } from '../../core/config/settings.js';
 import { Log } from '../../core/log.js';
@@ -32,6 +33,9 @@ export class OwnProxy {
   /** Called when HAProxy has ended, or is outdated. */
   reconcile = (): Promise<void> => Promise.resolve();
   readonly guard: BackendGuard;
+  readonly workerGuard = new WorkerGuard();
+  /** With it, a request of this daemon passes the lists and passwords of routes. */
+  readonly trialSecret = `trial.${randomUUID()}`;
   private pair: KeyPair | undefined;
   private resolved = { name: '', address: '' };
   private lastLookup = { wanted: '', absent: '', atMs: 0 };
@@ -66,17 +70,26 @@ export class OwnProxy {
     return this.lastLookup.absent;
   }
 
-  /** @returns False if certificates are left for a further call. */
-  async converge(wanted: WantedProxy, backends: () => readonly GuardedBackend[]): Promise<boolean> {
+  /** @param hostSockets What the proxy may reach on this host. @returns False if certificates are left for a further call. */
+  async converge(wanted: WantedProxy, backends: readonly GuardedBackend[], hostSockets: readonly Socket[]): Promise<boolean> {
     const { driver } = this;
-    return driver === undefined || this.guard.around(backends(), () => driver.converge(wanted));
+    if (driver === undefined) return true;
+    // A request that it sent to itself would come round for ever.
+    const suspects = hostSockets.filter(({ port }) => wanted.listeners.some((listener) => listener.port === port));
+    const circular = suspects.filter((socket) => isListenedOn(wanted.listeners, socket, hostAddresses(false)));
+    // Members can share a host.
+    const relays = wanted.members.map((address) => ({ address, port: wanted.settings.httpsPort }));
+    await this.workerGuard.allowOnly([...relays, ...hostSockets.filter((socket) => !circular.includes(socket))]);
+    return this.guard.around(backends, () => driver.converge({ ...wanted, trialSecret: this.trialSecret }));
   }
 
   async remove(): Promise<void> {
     if (this.driver === undefined) return;
     const { haproxy } = this.driver;
     await haproxy.stop();
-    await this.guard.remove(await isPresent(haproxy.directory));
+    const wasUsed = await isPresent(haproxy.directory);
+    await this.guard.remove(wasUsed);
+    await this.workerGuard.remove(wasUsed);
     await haproxy.remove();
   }
 

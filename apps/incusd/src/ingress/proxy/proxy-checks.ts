@@ -1,11 +1,12 @@
 /** The state of the proxies and of the backends of routes, as the members have reported it. */
 import { routeName } from '@incus/api/ingress/route-config.js';
+import { mergedOptions } from '@incus/api/ingress/route-options.js';
 import type { RouteBackend, RouteCheck, RouteStatus } from '@incus/api/ingress/route.js';
 import type { IngressSettings } from '@incus/api/ingress/settings.js';
 import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import { listProxies, type ProxyRecord, type RouteBackendState } from '@incus/db/repositories/ingress/proxies.repository.js';
-import type { RouteClaim } from '@incus/db/repositories/ingress/routes.repository.js';
+import { type RouteClaim, SERVER_ID } from '@incus/db/repositories/ingress/routes.repository.js';
 import { listWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { Peers } from '../../core/member/peers.js';
@@ -43,7 +44,7 @@ function problemOf(claim: RouteClaim, state: Exclude<State, 'online'>): RouteChe
     x_actions: [{ label, command: incus(verb, words, { project }) }],
   });
   if (state === 'stopped' || state === 'frozen') return mended('Start the instance', 'start', instance);
-  if (state === 'closed') return mended('If it serves plain HTTP on a different port', 'route add', instance, `${routeName(claim)}:PORT`);
+  if (state === 'closed') return mended('If it serves on a different port', 'route add', instance, `${routeName(claim)}:PORT`);
   if (state === 'unsupported') return mended('Add a NIC', 'network attach', 'NETWORK', instance);
   return state === 'unhealthy' ? mended('Show the health check', 'info', instance) : check;
 }
@@ -56,8 +57,10 @@ export function backendChecks(
 ): (claims: readonly RouteClaim[]) => { backends: RouteBackend[]; check: RouteCheck } {
   const nodes = new Map(listNodes(view).map((node) => [node.id, node]));
   return (claims) => {
+    const { redirect, to = '' } = mergedOptions(claims);
     const problems: RouteCheck[] = [];
     const backends = claims.map((claim): RouteBackend => {
+      if (claim.instanceId === SERVER_ID) return { instance: '', location: '', address: to, port: claim.port, online: !redirect };
       const record = rows.backendsOf(claim.instanceId).find(({ port }) => port === claim.port);
       const node = nodes.get(claim.nodeId);
       const current = record?.nodeId === claim.nodeId ? record : undefined;
@@ -68,9 +71,11 @@ export function backendChecks(
         location: node?.name ?? '',
         address: current?.address ?? '',
         port: claim.port,
-        online: state === 'online',
+        online: state === 'online' && !redirect,
       };
     });
+    if (redirect) return { backends, check: { status: 'ok', message: `Visitors are redirected to ${redirect}` } };
+    if (to !== '' && claims.length === 1) return { backends, check: { status: 'ok', message: `Each server sends the requests to ${to}` } };
     const problem = problems.find(({ status }) => status === 'pending') ?? problems[0];
     const serving = claims.length === 1 ? `Instance "${claims[0]?.instance}" gets` : `${claims.length} instances get`;
     if (problem === undefined) return { backends, check: { status: 'ok', message: `${serving} requests` } };

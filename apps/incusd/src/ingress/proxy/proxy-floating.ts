@@ -2,12 +2,13 @@ import { hash } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { ingressSettings } from '@incus/api/ingress/settings.js';
 import { listProxies } from '@incus/db/repositories/ingress/proxies.repository.js';
-import { readServerConfig, serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { readServerConfig, readSettings, serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { overlaps } from '@incus/drivers/haproxy/ingress/listeners.js';
 import { StoreOf } from '../../core/store.port.js';
 import { FloatingProxy } from '../../protection/floating/floating-proxy.js';
 import { accountThumbprint } from '../certificates/served-certificates.js';
+import { routePolicyOf } from '../core/route-handling.js';
 import { HostTable } from './host-table.js';
 import { ProxyReconciler } from './proxy.reconciler.js';
 
@@ -44,6 +45,7 @@ function routingOf(view: View, ofHosts: bigint): string {
     String(ofHosts),
     listProxies(view).map(({ address, certificate }) => [address, certificate]),
     accountThumbprint(view),
+    routePolicyOf(readSettings(view)),
   ];
   return hash('sha256', JSON.stringify(parts));
 }

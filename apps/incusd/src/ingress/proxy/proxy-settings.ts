@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
+import { ROUTES_KEY } from '@incus/api/ingress/route-config.js';
 import { ingressSettings } from '@incus/api/ingress/settings.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { faultFrom } from '@incus/base/fault.js';
@@ -7,6 +8,7 @@ import type { Caller } from '../../core/access/caller.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { isUnanswered } from '../../core/member/unanswered.js';
 import { type ConfigFollower, ServerConfigService } from '../../server/server-config.service.js';
+import { consoleSocket } from './console-socket.js';
 import { OwnProxy } from './own-proxy.js';
 import { noServerHas } from './proxy-checks.js';
 import { ProxyReconciler } from './proxy.reconciler.js';
@@ -36,6 +38,8 @@ export class ProxySettings implements ConfigFollower {
   }
 
   async followSaved(caller: Caller, before: ConfigMap, after: ConfigMap): Promise<void> {
+    // No commit announces a key of this member alone.
+    if (!isDeepStrictEqual(consoleSocket(before), consoleSocket(after))) void this.reconciler.follow();
     if (!differs(before, after)) return;
     const failure = await this.reconciler.reconcile();
     if (failure !== '') caller.warn?.(`The change is saved but not in effect yet: ${failure}`);
@@ -52,7 +56,7 @@ export class ProxySettings implements ConfigFollower {
   }
 
   private askMembers(all: ConfigMap) {
-    const config = Object.fromEntries(Object.entries(all).filter(([key]) => key.startsWith('ingress.')));
+    const config = Object.fromEntries(Object.entries(all).filter(([key]) => key.startsWith('ingress.') && !key.startsWith(ROUTES_KEY)));
     return this.peers.callAll('checkProxy', { config }, { timeoutMs: ASK_MS, skipsWitnesses: true });
   }
 }

@@ -8,6 +8,7 @@ import { BackendAddresses } from './backend-addresses.js';
 import { ChallengeReadinessController } from './challenge-readiness.controller.js';
 import { HostTable } from './host-table.js';
 import { LocalBackends } from './local-backends.js';
+import { OwnEntrance } from './own-entrance.js';
 import { OwnProxy } from './own-proxy.js';
 import { ProxyFirewalls } from './proxy-firewalls.js';
 import { ProxyFloating } from './proxy-floating.js';
@@ -20,7 +21,17 @@ import { RouteIndexModule } from '../core/route-index.module.js';
 @Module({
   imports: [AcmeModule, FloatingModule, InstancesModule, NetworksModule, RouteIndexModule, ServerModule],
   controllers: [ChallengeReadinessController, ProxyController],
-  providers: [BackendAddresses, HostTable, LocalBackends, OwnProxy, ProxyFirewalls, ProxyFloating, ProxyReconciler, ProxySettings],
-  exports: [HostTable, ProxyReconciler],
+  providers: [
+    BackendAddresses,
+    HostTable,
+    LocalBackends,
+    OwnEntrance,
+    OwnProxy,
+    ProxyFirewalls,
+    ProxyFloating,
+    ProxyReconciler,
+    ProxySettings,
+  ],
+  exports: [HostTable, OwnEntrance, ProxyReconciler],
 })
 export class ProxyModule {}

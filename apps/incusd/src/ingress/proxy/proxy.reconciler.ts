@@ -1,9 +1,10 @@
+import { isIP } from 'node:net';
 import { Inject, Injectable } from '@nestjs/common';
 import { type IngressSettings, ingressSettings } from '@incus/api/ingress/settings.js';
 import { messageOf } from '@incus/base/fault.js';
 import { within } from '@incus/base/within.js';
 import { listProxies, type ProxyRecord, type RouteBackendRecord } from '@incus/db/repositories/ingress/proxies.repository.js';
-import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { globalConfigNow, serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import type { Counters } from '@incus/drivers/haproxy/ingress/ingress-proxy.js';
 import { type Listener, listenersOf } from '@incus/drivers/haproxy/ingress/listeners.js';
@@ -15,7 +16,10 @@ import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { StoreOf } from '../../core/store.port.js';
 import { presentChoice } from '../certificates/certificate-choice.js';
-import { accountThumbprint } from '../certificates/served-certificates.js';
+import { accountThumbprint, orderedHosts } from '../certificates/served-certificates.js';
+import { routePolicyOf } from '../core/route-handling.js';
+import { ServerConfigService } from '../../server/server-config.service.js';
+import { consoleSocket } from './console-socket.js';
 import { HostTable } from './host-table.js';
 import { OwnProxy } from './own-proxy.js';
 import { ProxyReporter } from './proxy-reporter.js';
@@ -26,7 +30,7 @@ const RETRY_MS = 2_000;
 /** A planned stop waits this long for open requests. */
 const DRAIN_MS = 3_000;
 const DRAIN_POLL_MS = 20;
-const TABLES = ['ingress_proxies', 'acme_account'];
+const TABLES = ['ingress_proxies', 'acme_account', 'acme_orders'];
 
 /** Makes this member's HAProxy match the database and the state of its instances (decision 111). */
 @Injectable()
@@ -58,6 +62,7 @@ export class ProxyReconciler {
     @PeersOf private readonly peers: Peers,
     @Inject(OwnProxy) private readonly own: OwnProxy,
     @Inject(HostTable) private readonly table: HostTable,
+    @Inject(ServerConfigService) private readonly server: ServerConfigService,
     @Log private readonly log: Log,
   ) {
     this.reporter = new ProxyReporter(store, table.backends, log);
@@ -99,6 +104,11 @@ export class ProxyReconciler {
     await this.passes.now();
     await this.reporter.writes.now();
     return this.failure;
+  }
+
+  /** Resolves when the proxy has what this replica has. It waits for no write. */
+  follow(): Promise<void> {
+    return this.passes.now();
   }
 
   /** By the ID of the route. A route without requests has none. */
@@ -146,6 +156,8 @@ export class ProxyReconciler {
       self: this.thisMember.id,
       relays: this.relaysTo(this.otherProxies(), settings),
       caUrl: this.store.readNow(presentChoice).caUrl,
+      policy: routePolicyOf(globalConfigNow(this.store)),
+      console: consoleSocket(this.server.config()),
     };
     await this.table.update(surroundings, () => void this.passes.now());
   }
@@ -165,14 +177,19 @@ export class ProxyReconciler {
 
     await this.updateTable();
     try {
+      const others = this.otherProxies();
       const wanted = {
         listeners: listenersOf(settings, address),
-        relay: { own: certificate + key, trusted: [certificate, ...this.otherProxies().map((proxy) => proxy.certificate)] },
+        settings,
+        members: others.map((proxy) => proxy.address).filter((one) => isIP(one) !== 0),
+        relay: { own: certificate + key, trusted: [certificate, ...others.map((proxy) => proxy.certificate)] },
         thumbprint: this.store.readNow(accountThumbprint),
+        ordered: this.store.readNow(orderedHosts),
       };
-      if (!(await this.own.converge(wanted, () => this.table.backends.guarded))) this.passes.after(0);
+      if (!(await this.own.converge(wanted, this.table.backends.guarded, this.table.hostSockets))) this.passes.after(0);
       else if (this.own.guard.hasFailed) this.passes.after(RETRY_MS);
-      this.failure = '';
+      if (this.own.workerGuard.failure === '') this.failure = '';
+      else this.retry(new Error(this.own.workerGuard.failure));
     } catch (error) {
       this.retry(error);
     }

@@ -8,8 +8,23 @@ const LOCAL = { kind: 'instance', address: '10.1.0.1', port: 80 } as const;
 /** One route, with instance N on member N, as member 1 sees it. */
 function facts(states: readonly RouteBackendState[], { isDoubtful = false, projectId = 1 } = {}): RouteFacts {
   const backends = states.map((state, at) => ({ instanceId: at + 1, nodeId: at + 1, port: 80, state, address: `10.1.0.${at + 1}` }));
-  const claims = backends.map((backend) => ({ ...backend, host: 'a.lan', path: '/', instance: 'web', project: 'p', projectId }));
-  return { self: 1, claims, backends, relays: new Map([[2, { target: RELAY, isDoubtful }]]) };
+  const claims = backends.map((backend) => ({
+    ...backend,
+    host: 'a.lan',
+    path: '/',
+    instance: 'web',
+    project: 'p',
+    projectId,
+    options: {},
+  }));
+  return {
+    self: 1,
+    claims,
+    backends,
+    relays: new Map([[2, { target: RELAY, isDoubtful }]]),
+    policy: { privateDomains: [], httpsPort: 443 },
+    console: undefined,
+  };
 }
 
 test('a silent member gets requests only while no other has a backend', () => {

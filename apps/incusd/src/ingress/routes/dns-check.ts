@@ -1,5 +1,6 @@
 /** Judges where the host of a route leads. Clients may use a different resolver than the server, so the worst result is a warning. */
 import { isInDomain } from '@incus/api/ingress/domains.js';
+import { DEFAULT_HOST } from '@incus/api/ingress/route-config.js';
 import type { RouteCheck } from '@incus/api/ingress/route.js';
 import { type IngressSettings, isEveryAddress } from '@incus/api/ingress/settings.js';
 import { contains, formatIp, type IpAddress, parseCidr, parseIp, sameIp } from '@incus/drivers/network/addresses/ip-address.js';
@@ -23,7 +24,7 @@ const warning = (message: string, ...labels: string[]): RouteCheck => ({
 
 /** Undefined for a name that clients resolve by themselves. */
 export const nameToLookUp = (host: string): string | undefined =>
-  isInDomain(host, 'localhost') ? undefined : host.replace('*', 'incus-dns-check');
+  host === DEFAULT_HOST || isInDomain(host, 'localhost') ? undefined : host.replace('*', 'incus-dns-check');
 
 /** Where the proxy answers, the best target for a record first. @param ofServers The known addresses of all servers. */
 export function proxyAddresses(settings: IngressSettings | undefined, ofServers: readonly string[]): IpAddress[] {
@@ -37,6 +38,7 @@ export function proxyAddresses(settings: IngressSettings | undefined, ofServers:
 
 /** @param own From {@link proxyAddresses}. */
 export function dnsCheck(host: string, answer: DnsAnswer | undefined, own: readonly IpAddress[]): RouteCheck {
+  if (host === DEFAULT_HOST) return { status: 'ok', message: 'It takes each name that leads to the proxy and has no other route' };
   if (nameToLookUp(host) === undefined) return localhostCheck(host, own);
   if (answer === undefined) return { status: 'pending', message: `The DNS lookup of ${host} is running` };
   if (answer === 'silent')
@@ -64,7 +66,7 @@ function targetOf([best]: readonly IpAddress[]): string {
 
 function localhostCheck(host: string, own: readonly IpAddress[]): RouteCheck {
   if (own.length === 0 || own.some(isLoopback))
-    return { status: 'ok', message: `${host} needs no record, and works only on the server itself` };
+    return { status: 'ok', message: `${host} needs no record, because it leads each client to itself` };
   return warning(
     `${host} leads to 127.0.0.1, where the proxy does not listen`,
     'Use a different host, or add 127.0.0.1 to ingress.address',

@@ -1,18 +1,27 @@
 import { Controller, Get, Inject } from '@nestjs/common';
 import type { Caller } from '../../core/access/caller.js';
-import type { Reply } from '../../core/http/reply.js';
+import { type Reply, sync } from '../../core/http/reply.js';
 import { CallerOf, QueryOf, refuseProjectOfAll } from '../../core/http/request.js';
 import { streamed } from '../../core/http/streamed-list.js';
 import { inTurns } from '../../core/sliced-read.js';
+import { RouteLogs } from './route-logs.js';
 import { RoutesService } from './routes.service.js';
 
-@Controller('1.0/x-routes')
+@Controller('1.0')
 export class RoutesController {
-  constructor(@Inject(RoutesService) private readonly routes: RoutesService) {}
+  constructor(
+    @Inject(RoutesService) private readonly routes: RoutesService,
+    @Inject(RouteLogs) private readonly logs: RouteLogs,
+  ) {}
 
-  @Get()
+  @Get('x-routes')
   async list(@CallerOf caller: Caller, @QueryOf query: URLSearchParams): Promise<Reply> {
     refuseProjectOfAll(query);
-    return streamed(inTurns(await this.routes.list(caller, query.get('instance') ?? '')));
+    return streamed(inTurns(await this.routes.list(caller, query.get('instance') ?? '', query.get('route') ?? '')));
+  }
+
+  @Get('x-route-log')
+  async log(@CallerOf caller: Caller, @QueryOf query: URLSearchParams): Promise<Reply> {
+    return sync(await this.logs.list(caller, query.get('route') ?? '', query.get('limit') ?? ''));
   }
 }

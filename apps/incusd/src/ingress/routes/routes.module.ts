@@ -1,7 +1,15 @@
 import { Module } from '@nestjs/common';
+import { ProxyModule } from '../proxy/proxy.module.js';
+import { RouteLogs } from './route-logs.js';
+import { RouteTrials } from './route-trials.js';
 import { RoutesController } from './routes.controller.js';
 import { RoutesService } from './routes.service.js';
 import { RouteIndexModule } from '../core/route-index.module.js';
 
-@Module({ imports: [RouteIndexModule], controllers: [RoutesController], providers: [RoutesService] })
+@Module({
+  imports: [ProxyModule, RouteIndexModule],
+  controllers: [RoutesController],
+  providers: [RouteLogs, RoutesService, RouteTrials],
+  exports: [RoutesService],
+})
 export class RoutesModule {}

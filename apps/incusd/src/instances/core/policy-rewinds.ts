@@ -48,7 +48,10 @@ export function withPresentPolicy(instance: InstanceRecord, earlier: ConfigMap, 
   const present = Object.keys(instance.expandedConfig).filter(isPolicyKey).map(roleOfKey);
   const kept = new Set([...stays, ...present.filter((family) => rewinds !== 'the rest' && !rewinds.some((one) => one === family))]);
   const keepsFailover = rewinds !== 'the rest' && wouldEndFailover(instance, earlier);
-  const isKept = (key: string): boolean => kept.has(roleOfKey(key)) || (keepsFailover && key === EVACUATE_KEY);
+  const isKept = (key: string): boolean => {
+    if (roleOfKey(key) === 'visitors') return kept.has('visitors') && Boolean(instance.config[key]);
+    return kept.has(roleOfKey(key)) || (keepsFailover && key === EVACUATE_KEY);
+  };
   const config = Object.fromEntries([
     ...Object.entries(earlier).filter(([key]) => !isKept(key)),
     ...Object.entries(instance.config).filter(([key]) => isKept(key)),

@@ -2,6 +2,7 @@ import { Module } from '@nestjs/common';
 import { ClusterModule } from '../../cluster/cluster.module.js';
 import { HostStateModule } from '../../server/host-state/host-state.module.js';
 import { RouteIndexModule } from '../../ingress/core/route-index.module.js';
+import { RoutesModule } from '../../ingress/routes/routes.module.js';
 import { InstancesModule } from '../../instances/instances.module.js';
 import { NetworksModule } from '../../networks/networks.module.js';
 import { ProtectionModule } from '../../protection/protection.module.js';
@@ -21,7 +22,7 @@ import { StallWatch } from './facts/stall-watch.js';
 import { TargetPorts } from './facts/target-ports.js';
 
 @Module({
-  imports: [ClusterModule, HostStateModule, InstancesModule, NetworksModule, ProtectionModule, RouteIndexModule],
+  imports: [ClusterModule, HostStateModule, InstancesModule, NetworksModule, ProtectionModule, RouteIndexModule, RoutesModule],
   controllers: [HealthController],
   providers: [
     Credentials,

@@ -8,7 +8,7 @@ import { disksOfService, type NamedService, serviceNameOf } from './stack-layout
 import { acceptedRoutesOf, manualRoutesOf, routeNamesOf, withManualRoutes } from './written-routes.js';
 
 /** What people set by hand on the objects of a file, to protect them. */
-const PROTECTION = /^(snapshots|backups|replication|security\.protection)\./;
+const PROTECTION = /^(snapshots|backups|replication|security\.protection|ingress\.routes)\./;
 
 interface Stored {
   readonly config: ConfigMap;
@@ -45,7 +45,9 @@ const without = (map: ConfigMap, keys: readonly string[] = []): ConfigMap =>
 
 /** The keys for backups, snapshots, replication and routes that were set by hand, and the mounts. Undefined if there are none. */
 export function protectionOf(service: NamedService & Stored, written: Written): Written['protection'] {
-  const keys = Object.entries(without(service.config, written.config)).filter(([key]) => /^(snapshots|backups|replication)\./.test(key));
+  const keys = Object.entries(without(service.config, written.config)).filter(([key]) =>
+    /^(snapshots|backups|replication|ingress\.routes)\./.test(key),
+  );
   const disks = disksOfService(service);
   const manual = manualRoutesOf(service.config, written);
   const acceptedRoutes = acceptedRoutesOf(service.config);

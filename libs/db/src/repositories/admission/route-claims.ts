@@ -6,7 +6,17 @@ import { conflict, type Fault, invalid } from '@incus/base/fault.js';
 import { because } from '@incus/base/refusal.js';
 import { shellCommand } from '@incus/base/shell-command.js';
 import { GRANTS_KEY, isInDomain, parseDomains } from '@incus/api/ingress/domains.js';
-import { coversHost, routeName, ROUTES_KEY, routesError, routesExcept, routesOf, type RouteSpec } from '@incus/api/ingress/route-config.js';
+import {
+  coversHost,
+  isOptionKey,
+  optionOfKey,
+  routeName,
+  ROUTES_KEY,
+  routesError,
+  routesExcept,
+  routesOf,
+  type RouteSpec,
+} from '@incus/api/ingress/route-config.js';
 import { restrictedBy } from '@incus/api/projects/project-remedies.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
@@ -21,6 +31,7 @@ import {
   overlappingClaims,
   type RouteClaim,
   routeClaimsOfInstance,
+  SERVER_ID,
 } from '../ingress/routes.repository.js';
 import { findProject } from '../projects/projects.repository.js';
 import type { Change, JudgedInstance } from './judged.js';
@@ -102,10 +113,24 @@ function requireHosts(view: View, claims: readonly { project: string; host: stri
 }
 
 /** None for an invalid value, which may have any length: the validation of the key refuses it. */
-export function addedRoutes(after: ConfigMap, before: ConfigMap | undefined): RouteSpec[] {
+function addedRoutes(after: ConfigMap, before: ConfigMap | undefined): RouteSpec[] {
   const value = after[ROUTES_KEY];
   if (!value || value === before?.[ROUTES_KEY] || routesError(value) !== undefined) return [];
   return routesExcept(routesOf(after), routesOf(before));
+}
+
+/** The added routes, and those whose options differ. */
+export function changedRoutes(after: ConfigMap, before: ConfigMap = {}): RouteSpec[] {
+  const isChanged = (key: string): boolean => isOptionKey(key) && (after[key] ?? '') !== (before[key] ?? '');
+  const names = new Set(Object.keys({ ...before, ...after }).flatMap((key) => (isChanged(key) ? (optionOfKey(key)?.name ?? []) : [])));
+  const edited = names.size === 0 || routesError(after[ROUTES_KEY] ?? '') ? [] : routesOf(after).filter((one) => names.has(routeName(one)));
+  return [...addedRoutes(after, before), ...edited];
+}
+
+/** For the routes in the server's own configuration. @throws Fault `invalid` or `conflict` */
+export function requireServerRoutesAllowed(view: View, before: ConfigMap, after: ConfigMap): void {
+  const added = addedRoutes(after, before).map(({ host }) => ({ project: 'default', host }));
+  requireHosts(view, added, SERVER_ID);
 }
 
 /** @throws Fault `invalid` or `conflict` */
@@ -155,14 +180,22 @@ export const GRANTS_COVER_ROUTES: CommitCheck = {
 
 const leftOutside = (claim: RouteClaim): Fault =>
   invalid(
-    `Route ${quote(routeName(claim))} of instance ${quote(claim.instance)} would be outside the domains of project ${quote(claim.project)}`,
+    `Route ${quote(routeName(claim))} of ${claim.instance === '' ? 'the server' : `instance ${quote(claim.instance)}`} would be outside the domains of project ${quote(claim.project)}`,
     because(
       'in-use',
       `config.${GRANTS_KEY}`,
       { label: `Include its domain in ${GRANTS_KEY}` },
       {
         label: 'Remove the route',
-        command: shellCommand('incus', 'route', 'remove', claim.instance, routeName(claim), '--project', claim.project),
+        command: shellCommand(
+          'incus',
+          'route',
+          'remove',
+          ...(claim.instance === '' ? [] : [claim.instance]),
+          routeName(claim),
+          '--project',
+          claim.project,
+        ),
       },
     ),
   );

@@ -37,6 +37,11 @@ const SELECT = `SELECT id, host, project_id AS projectId, ca_url AS caUrl, setti
 export const listOrders = (view: View, caUrl: string): OrderRecord[] =>
   hasTable(view, 'acme_orders') ? view.all(`${SELECT} ORDER BY id`, caUrl) : [];
 
+export const hostsBeingOrdered = (view: View): string[] =>
+  hasTable(view, 'acme_orders')
+    ? view.all<{ host: string }>("SELECT DISTINCT host FROM acme_orders WHERE state = 'running' ORDER BY host").map(({ host }) => host)
+    : [];
+
 /** @param last The host's latest order, as the caller saw it. @returns Undefined if that has changed. */
 export function beginOrder(tx: Tx, order: NewOrder, last: OrderRecord | undefined): number | undefined {
   const latest = tx.get<OrderRecord>(`${SELECT} AND host = ? ORDER BY id DESC`, order.caUrl, order.host);

@@ -1,13 +1,19 @@
 /** Routes are read from the key of each instance, so no rename, move or restore has to update them. */
 import { GRANTS_KEY, parseDomains } from '@incus/api/ingress/domains.js';
-import { hostsOverlap, imagePort, parseRoutes, ROUTES_KEY, type RouteSpec, wildcardOf } from '@incus/api/ingress/route-config.js';
+import { hostsOverlap, isOptionKey, portOf, ROUTES_KEY, routesOf, type RouteSpec, wildcardOf } from '@incus/api/ingress/route-config.js';
+import type { RouteOptions } from '@incus/api/ingress/route-options.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { IMAGE_PORTS_KEY } from '@incus/api/instances/oci-config.js';
 import type { CapturedChange } from '../../store/capture.js';
 import type { View } from '../../store/store.types.js';
 
-/** One route of one instance. */
+/** The routes in the server's own configuration are claims of the default project, with this ID for their instance and member. */
+export const SERVER_ID = 0;
+
+/** One route of one instance, or of the server, whose name as an instance is empty. */
 export interface RouteClaim extends RouteSpec {
   readonly port: number;
+  readonly options: RouteOptions;
   /** The route names no port, so a different image may change it. */
   readonly followsImage?: boolean;
   readonly instanceId: number;
@@ -17,42 +23,59 @@ export interface RouteClaim extends RouteSpec {
   readonly nodeId: number;
 }
 
+const IS_OPTION = `key > '${ROUTES_KEY}.' AND key < '${ROUTES_KEY}/'`;
+
 /** The key is part of the text, and the joins are in this order, so that SQLite uses the partial index. */
 const CLAIMS = `SELECT c.value, i.id AS instanceId, i.name AS instance, p.id AS projectId, p.name AS project, i.node_id AS nodeId,
-    (SELECT e.value FROM instances_config e WHERE e.instance_id = i.id AND e.key = '${IMAGE_PORTS_KEY}') AS exposed
+    (SELECT e.value FROM instances_config e WHERE e.instance_id = i.id AND e.key = '${IMAGE_PORTS_KEY}') AS exposed,
+    (SELECT json_group_object(key, value) FROM instances_config WHERE instance_id = i.id AND ${IS_OPTION}) AS options
   FROM instances_config c CROSS JOIN instances i ON i.id = c.instance_id CROSS JOIN projects p ON p.id = i.project_id
   WHERE c.key = '${ROUTES_KEY}'`;
 
-const claimsWhere = (view: View, condition: string, ...params: (string | number)[]): RouteClaim[] =>
-  view
-    .all<Omit<RouteClaim, keyof RouteSpec> & { value: string; exposed: string | null }>(
-      `${CLAIMS} AND ${condition} ORDER BY c.instance_id`,
-      ...params,
-    )
-    .flatMap(({ value, exposed, instanceId, instance, projectId, project, nodeId }) =>
-      parseRoutes(value).map(({ host, path, port }) => ({
-        host,
-        path,
-        port: port ?? imagePort(exposed ?? ''),
-        followsImage: port === undefined,
-        instanceId,
-        instance,
-        projectId,
-        project,
-        nodeId,
-      })),
-    );
+interface ClaimRow extends Omit<RouteClaim, keyof RouteSpec | 'followsImage'> {
+  readonly value: string;
+  readonly exposed: string | null;
+  /** The keys of the options, as JSON. */
+  readonly options: string;
+}
 
-export const listRouteClaims = (view: View): RouteClaim[] => claimsWhere(view, '1');
+const claimsIn = ({ value, exposed, options, instanceId, instance, projectId, project, nodeId }: ClaimRow): RouteClaim[] =>
+  routesOf({ ...(JSON.parse(options) as ConfigMap), [ROUTES_KEY]: value }).map((route) => ({
+    host: route.host,
+    path: route.path,
+    port: portOf(route, exposed ?? ''),
+    options: route.options ?? {},
+    followsImage: route.port === undefined,
+    instanceId,
+    instance,
+    projectId,
+    project,
+    nodeId,
+  }));
+
+const claimsWhere = (view: View, condition: string, ...params: (string | number)[]): RouteClaim[] =>
+  view.all<ClaimRow>(`${CLAIMS} AND ${condition} ORDER BY c.instance_id`, ...params).flatMap(claimsIn);
+
+const SERVER_CLAIMS = `SELECT c.value, ${SERVER_ID} AS instanceId, '' AS instance, p.id AS projectId, p.name AS project, ${SERVER_ID} AS nodeId,
+    '' AS exposed, (SELECT json_group_object(key, value) FROM config WHERE ${IS_OPTION}) AS options
+  FROM config c CROSS JOIN projects p ON p.name = 'default' WHERE c.key = '${ROUTES_KEY}'`;
+
+export const serverRouteClaims = (view: View): RouteClaim[] => view.all<ClaimRow>(SERVER_CLAIMS).flatMap(claimsIn);
+
+export const listRouteClaims = (view: View): RouteClaim[] => [...serverRouteClaims(view), ...claimsWhere(view, '1')];
 
 export const routedInstancesOfProject = (view: View, projectId: number): number[] => [
   ...new Set(claimsWhere(view, 'c.instance_id IN (SELECT id FROM instances WHERE project_id = ?)', projectId).map((one) => one.instanceId)),
 ];
 
-export const listRoutedInstances = (view: View): number[] =>
-  view.all<{ id: number }>(`SELECT instance_id AS id FROM instances_config WHERE key = '${ROUTES_KEY}' ORDER BY 1`).map(({ id }) => id);
+/** With {@link SERVER_ID}. */
+export const listRoutedInstances = (view: View): number[] => [
+  SERVER_ID,
+  ...view.all<{ id: number }>(`SELECT instance_id AS id FROM instances_config WHERE key = '${ROUTES_KEY}' ORDER BY 1`).map(({ id }) => id),
+];
 
-export const routeClaimsOfInstance = (view: View, id: number): RouteClaim[] => claimsWhere(view, 'c.instance_id = ?', id);
+export const routeClaimsOfInstance = (view: View, id: number): RouteClaim[] =>
+  id === SERVER_ID ? serverRouteClaims(view) : claimsWhere(view, 'c.instance_id = ?', id);
 
 export const routeClaimsOfProject = (view: View, project: string): RouteClaim[] => claimsWhere(view, 'p.name = ?', project);
 
@@ -72,7 +95,7 @@ export function overlappingClaims(view: View, host: string): RouteClaim[] {
   const found = host.startsWith('*')
     ? claimsWhere(view, mentions, ...patterns)
     : claimsWhere(view, `${BEGINNING_WITH} AND ${mentions}`, ranges, ...patterns);
-  return found.filter((claim) => hostsOverlap(claim.host, host));
+  return [...serverRouteClaims(view), ...found].filter((claim) => hostsOverlap(claim.host, host));
 }
 
 export interface DomainGrant {
@@ -93,9 +116,10 @@ export const listDomainGrants = (view: View): DomainGrant[] =>
  * @returns Undefined for a row that claims do not depend on, and for that of a project.
  */
 export function claimChangeOf({ table, before, after }: CapturedChange): { id: number; mayAdd: boolean } | undefined {
-  if (table === 'instances_config') {
-    const keys = [before?.['key'], after?.['key']];
-    if (!keys.includes(ROUTES_KEY) && !keys.includes(IMAGE_PORTS_KEY)) return undefined;
+  if (table === 'instances_config' || table === 'config') {
+    const keys = [before?.['key'], after?.['key']].map(String);
+    if (!keys.some((key) => key === ROUTES_KEY || key === IMAGE_PORTS_KEY || isOptionKey(key))) return undefined;
+    if (table === 'config') return { id: SERVER_ID, mayAdd: true };
     return { id: Number((after ?? before)?.['instance_id']), mayAdd: keys.includes(ROUTES_KEY) };
   }
   if (table !== 'instances' || before === undefined || after === undefined) return undefined;

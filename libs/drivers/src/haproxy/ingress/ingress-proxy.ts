@@ -1,27 +1,20 @@
 import { hash } from 'node:crypto';
+import { sharedRead } from '@incus/base/shared-read.js';
+import { openFilesMax } from '../../host/kernel/open-files.js';
 import { HAPROXY_CONFIG, type HaproxyProcess, requireHaproxy } from '../haproxy.process.js';
-import {
-  DIRECT_MAP,
-  ingressConfig,
-  listenersIn,
-  RELAY_KEY,
-  RELAY_PEERS,
-  ROUTES_MAP,
-  TARGETS_MAP,
-  WAIT_LUA,
-  WAIT_SCRIPT,
-} from './ingress-config.js';
-import { type Listener, overlaps, requireFree } from './listeners.js';
+import { ANY_ANSWER } from '../runtime-api.js';
+import { DIRECT_MAP, LOG_RING, type ProxyShape, RELAY_KEY, RELAY_PEERS, ROUTES_MAP, SCRIPT, TARGETS_MAP } from './config-words.js';
+import { ingressConfig } from './ingress-config.js';
+import { type Listener, listenersIn, overlaps, requireFree } from './listeners.js';
 import { ProxyCertificates } from './proxy-certificates.js';
-import { mapChanges, type ProxiedRoute, type RouteMaps, type Target, targetText } from './route-maps.js';
+import { PROXY_SCRIPT } from './proxy-script.js';
+import { type LoggedRequest, requestsIn } from './request-log.js';
+import { type CommonEntries, mapChanges, type ProxiedRoute, type RouteMaps, type Target, targetText } from './route-maps.js';
 import { WantedMaps } from './wanted-maps.js';
 
-export interface WantedProxy {
-  readonly listeners: readonly Listener[];
+export interface WantedProxy extends Pick<ProxyShape, 'listeners' | 'settings' | 'members'>, CommonEntries {
   /** This member's certificate and key for the relay, and the certificates of all members. PEM. */
   readonly relay: { readonly own: string; readonly trusted: readonly string[] };
-  /** Of the ACME account. */
-  readonly thumbprint: string | undefined;
 }
 
 /** By the names of HAProxy's stick tables. `gpc0` counts responses. */
@@ -31,11 +24,13 @@ export type Counters = Readonly<Record<string, number>>;
 const LOADED_CONFIG = 'loaded.cfg';
 /** Only a reload by somebody else needs the files of the maps. The more hosts they have, the less often they are written. */
 const SAVE_PAUSE_MS_PER_HOST = 3;
+/** The stage for passed TLS stays this long after its last route, so that no tenant can cause one reload after another. */
+const PASSING_MS = 3600_000;
 
 const only = (maps: RouteMaps, names: readonly string[]): Partial<RouteMaps> =>
   Object.fromEntries(Object.entries(maps).filter(([name]) => names.includes(name)));
 
-/** The HAProxy of routes. Only a change of its listeners, of the cluster's members or of its program reloads it. */
+/** The HAProxy of routes. Only a change of its {@link ProxyShape}, of the cluster's members or of its program reloads it. */
 export class IngressProxy {
   private readonly certificates: ProxyCertificates;
   private readonly maps = new WantedMaps();
@@ -43,6 +38,10 @@ export class IngressProxy {
   private applied = new Map<number, readonly string[]>();
   private isSaved = false;
   private savedAtMs = -Infinity;
+  private passedAtMs = -Infinity;
+  private readonly rings = sharedRead(() =>
+    this.haproxy.api.forEachWorker((worker) => this.haproxy.api.ask(worker, { line: `show events ${LOG_RING}`, expect: ANY_ANSWER })),
+  );
 
   constructor(
     readonly haproxy: HaproxyProcess,
@@ -85,35 +84,52 @@ export class IngressProxy {
   async converge(wanted: WantedProxy): Promise<boolean> {
     this.certificates.settleWildcards();
     const running = await this.runningConfig();
-    const files = { [RELAY_KEY]: wanted.relay.own, [RELAY_PEERS]: wanted.relay.trusted.join(''), [WAIT_SCRIPT]: WAIT_LUA };
-    const config = `# Files: ${hash('sha256', JSON.stringify(files))}\n${ingressConfig(wanted.listeners)}`;
+    const files = { [RELAY_KEY]: wanted.relay.own, [RELAY_PEERS]: wanted.relay.trusted.join(''), [SCRIPT]: PROXY_SCRIPT };
+    if (this.maps.hasPassthrough) this.passedAtMs = performance.now();
+    const shape = { ...wanted, passesTls: performance.now() < this.passedAtMs + PASSING_MS, filesMax: openFilesMax() };
+    const config = `# Files: ${hash('sha256', JSON.stringify(files))}\n${ingressConfig(shape)}`;
     // Before a reload: the workers must follow the routes even if it fails.
-    const isDone = running !== '' && (await this.follow(wanted.thumbprint));
+    const isDone = running !== '' && (await this.follow(wanted));
     if (running === config && !this.haproxy.isOutdated) return isDone;
 
     await this.requireAble(wanted.listeners);
     await this.haproxy.write(Object.entries({ ...files, [HAPROXY_CONFIG]: config }));
     this.applied.clear();
-    this.maps.takeChange(wanted.thumbprint);
+    this.maps.takeChange(wanted);
     await this.writeMaps();
     // The kernel does not bind a wildcard beside a single address.
     const isBlocking = (old: Listener): boolean => wanted.listeners.some((one) => overlaps(one, old) && one.address !== old.address);
     if (listenersIn(running).some(isBlocking)) await this.haproxy.stop();
     await this.certificates.loadAll();
     await this.haproxy.write([[LOADED_CONFIG, config]]);
-    return this.follow(wanted.thumbprint);
+    return this.follow(wanted);
   }
 
   /** By the ID of the route. They begin at zero with each worker. */
   async counters(): Promise<ReadonlyMap<string, Counters>> {
     const [worker] = (await this.haproxy.api.workers()).pids;
-    return worker === undefined ? new Map() : this.table(worker, 'https');
+    const sums = new Map<string, Record<string, number>>();
+    for (const [key, counters] of worker === undefined ? [] : await this.table(worker, 'https')) {
+      // A worker of release 0.4.0 has only the ID in its keys.
+      const id = key.split('|')[3] ?? key;
+      const sum = sums.get(id) ?? {};
+      for (const [name, value] of Object.entries(counters)) sum[name] = (sum[name] ?? 0) + value;
+      sums.set(id, sum);
+    }
+    return sums;
+  }
+
+  /** The latest requests of a route that visitors have sent to this member. */
+  async requestsOf(id: string, limit: number): Promise<LoggedRequest[]> {
+    if (!/^[\da-f]+$/.test(id) || (await this.haproxy.find()) === undefined) return [];
+    return requestsIn((await this.rings()).toReversed().join('\n'), id, limit);
   }
 
   /** Whether one of these instances still has requests to answer. Websockets do not count. */
   async hasRequests(targets: readonly Target[]): Promise<boolean> {
-    const tables = await this.haproxy.api.forEachWorker((worker) => this.table(worker, 'instances data.conn_cur gt 0'));
-    return tables.some((busy) => targets.some((target) => busy.has(targetText(target))));
+    const tables = await this.haproxy.api.forEachWorker((worker) => this.table(worker, 'https data.conn_cur gt 0'));
+    const starts = targets.map((target) => `${targetText(target)}|`);
+    return tables.some((busy) => [...busy.keys()].some((key) => starts.some((start) => key.startsWith(start))));
   }
 
   /** Empty while HAProxy does not run. */
@@ -122,10 +138,10 @@ export class IngressProxy {
     return (await this.haproxy.read(LOADED_CONFIG)) ?? (await this.haproxy.read(HAPROXY_CONFIG)) ?? '';
   }
 
-  private async follow(thumbprint: string | undefined): Promise<boolean> {
+  private async follow(common: CommonEntries): Promise<boolean> {
     const { api } = this.haproxy;
     const known = this.applied;
-    const change = this.maps.takeChange(thumbprint);
+    const change = this.maps.takeChange(common);
     if (mapChanges(change.before, change.after).length > 0) this.isSaved = false;
     this.applied = new Map();
     const [current] = await api.forEachWorker(async (worker) => {

@@ -5,7 +5,7 @@ import { ifPresent } from '../../host/files/if-present.js';
 import { readdir } from '../../host/lanes/files.js';
 import type { HaproxyProcess } from '../haproxy.process.js';
 import { ANY_ANSWER } from '../runtime-api.js';
-import { CERTIFICATE_LIST, RELAY_KEY, RELAY_NAME, RELAY_PEERS } from './ingress-config.js';
+import { CERTIFICATE_LIST, RELAY_KEY, RELAY_NAME, RELAY_PEERS } from './config-words.js';
 
 /** One certificate for one host. Its file is named after its content, so it never changes. */
 interface Entry {

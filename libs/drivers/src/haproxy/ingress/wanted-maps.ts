@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { mapText, type ProxiedRoute, routeMaps, type RouteMaps } from './route-maps.js';
+import { type CommonEntries, mapText, type ProxiedRoute, routeMaps, type RouteMaps } from './route-maps.js';
 
 /** The entries of so many hosts are written in one turn of the event loop. */
 const SLICE = 500;
@@ -10,10 +10,15 @@ export class WantedMaps {
   private readonly routes = new Map<string, readonly ProxiedRoute[]>();
   /** What the changed hosts had at the last {@link takeChange}. */
   private readonly former = new Map<string, readonly ProxiedRoute[]>();
-  private thumbprint: string | undefined;
+  private readonly passing = new Set<string>();
+  private common: CommonEntries = {};
 
   get hostCount(): number {
     return this.routes.size;
+  }
+
+  get hasPassthrough(): boolean {
+    return this.passing.size > 0;
   }
 
   set(host: string, routes: readonly ProxiedRoute[]): void {
@@ -22,19 +27,21 @@ export class WantedMaps {
     if (!this.former.has(host)) this.former.set(host, before);
     if (routes.length === 0) this.routes.delete(host);
     else this.routes.set(host, routes);
+    if (routes.some(({ handling }) => handling?.passthrough)) this.passing.add(host);
+    else this.passing.delete(host);
   }
 
   /** @returns The entries of the hosts that have changed since the last call. */
-  takeChange(thumbprint: string | undefined): { readonly before: RouteMaps; readonly after: RouteMaps } {
-    const before = routeMaps([...this.former.values()].flat(), this.thumbprint);
+  takeChange(common: CommonEntries): { readonly before: RouteMaps; readonly after: RouteMaps } {
+    const before = routeMaps([...this.former.values()].flat(), this.common);
     const routes = [...this.former.keys()].flatMap((host) => this.routes.get(host) ?? []);
     this.former.clear();
-    this.thumbprint = thumbprint;
-    return { before, after: routeMaps(routes, thumbprint) };
+    this.common = common;
+    return { before, after: routeMaps(routes, common) };
   }
 
   all(): RouteMaps {
-    return routeMaps([...this.routes.values()].flat(), this.thumbprint);
+    return routeMaps([...this.routes.values()].flat(), this.common);
   }
 
   /** The text of each map, by its name. */
@@ -43,9 +50,8 @@ export class WantedMaps {
     const append = (maps: RouteMaps): void => {
       for (const [name, entries] of Object.entries(maps)) files.set(name, (files.get(name) ?? '') + mapText(entries));
     };
-    append(routeMaps([], this.thumbprint));
-    for (const hosts = [...this.routes.values()]; hosts.length > 0; await nextTurn())
-      append(routeMaps(hosts.splice(0, SLICE).flat(), undefined));
+    append(routeMaps([], this.common));
+    for (const hosts = [...this.routes.values()]; hosts.length > 0; await nextTurn()) append(routeMaps(hosts.splice(0, SLICE).flat(), {}));
     return files;
   }
 }

@@ -11,6 +11,7 @@ import { StoreOf } from '../../../core/store.port.js';
 import type { Credential } from './cluster-facts.js';
 import { clock } from '../../../core/clock.js';
 import { RouteIndex } from '../../../ingress/core/route-index.js';
+import { RoutesService } from '../../../ingress/routes/routes.service.js';
 import { type RouteFacts, routeFacts } from './route-facts.js';
 
 type Validity = Pick<Credential, 'fromMs' | 'untilMs'>;
@@ -41,11 +42,12 @@ export class Credentials {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @ServerCertificate private readonly shown: ServerCertificate,
     @Inject(RouteIndex) private readonly routes: RouteIndex,
+    @Inject(RoutesService) private readonly statuses: RoutesService,
   ) {}
 
   /** The certificates of routes, and the proxies that serve them. */
   ofRoutes(): Promise<RouteFacts> {
-    return routeFacts(this.store, this.routes, clock.nowMs());
+    return routeFacts(this.store, this.routes, this.statuses, clock.nowMs());
   }
 
   read(): Credential[] {

@@ -1,4 +1,4 @@
-import type { RouteCheck } from '@incus/api/ingress/route.js';
+import type { Route, RouteCheck } from '@incus/api/ingress/route.js';
 import { ingressSettings } from '@incus/api/ingress/settings.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
@@ -11,6 +11,7 @@ import { certificateChecks } from '../../../ingress/certificates/certificate-che
 import { presentChoice, type RoutedHost, routedHosts } from '../../../ingress/certificates/certificate-choice.js';
 import type { RouteIndex } from '../../../ingress/core/route-index.js';
 import type { RouteRows } from '../../../ingress/core/route-rows.js';
+import type { RoutesService } from '../../../ingress/routes/routes.service.js';
 
 export interface CertificateTrouble extends Pick<RouteClaim, 'host' | 'project' | 'instance'> {
   readonly check: RouteCheck;
@@ -23,14 +24,16 @@ export interface RouteFacts {
   /** Undefined while the proxy is off. */
   readonly proxies?: readonly (Pick<ProxyRecord, 'error' | 'refusedHosts'> & { readonly member: string })[];
   readonly certificates: readonly CertificateTrouble[];
+  /** Those for which a real request has failed. */
+  readonly unanswered?: readonly Route[];
 }
 
-export function routeFacts(store: Store, index: RouteIndex, nowMs: number): Promise<RouteFacts> {
+export function routeFacts(store: Store, index: RouteIndex, routes: RoutesService, nowMs: number): Promise<RouteFacts> {
   return index.use(async (rows) => {
     if (ingressSettings(serverConfigNow(store)) === undefined) return { hosts: rows.hostCount, certificates: [] };
     const read = new SlicedRead(store);
     const certificates = await read.collect([...rows.hosts()], (view, hosts) => troublesOf(view, rows, hosts, nowMs), LIGHT_SLICE);
-    return { hosts: rows.hostCount, proxies: read.now(proxiesOf), certificates };
+    return { hosts: rows.hostCount, proxies: read.now(proxiesOf), certificates, unanswered: await routes.troubles() };
   });
 }
 

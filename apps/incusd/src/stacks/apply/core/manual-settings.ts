@@ -2,12 +2,13 @@
 import { Fault, publicMessageOf } from '@incus/base/fault.js';
 import type { ApplyObject } from '@incus/api/server/apply.js';
 import type { Written } from '@incus/db/repositories/stacks/stacks.repository.js';
-import { ROUTES_KEY } from '@incus/api/ingress/route-config.js';
+import { isOptionKey, optionOfKey, ROUTES_KEY } from '@incus/api/ingress/route-config.js';
+import { isSecretInstanceKey } from '@incus/api/instances/instance-config-keys.js';
 import type { Found, Kind, Outcome } from './kind.js';
 import type { Scene } from './scene.js';
 import { addedFields } from '../../../projects/stacks/written-keys.js';
 import { serviceNameOf } from '../../../projects/stacks/stack-layout.js';
-import { manualRoutesOf, withManualRoutes } from '../../../projects/stacks/written-routes.js';
+import { manualRoutesOf, routeNamesOf, withManualRoutes } from '../../../projects/stacks/written-routes.js';
 
 /** @param merged With what others have added. */
 export function noteAdditions(scene: Scene, found: Found, described: ApplyObject, merged: ApplyObject): void {
@@ -32,18 +33,22 @@ export async function createProtected(
   );
   const settings = Object.entries(former?.protection?.config ?? {}).filter(([key]) => key === ROUTES_KEY || !(key in wanted.config));
   if (settings.length === 0) return kind.create(scene, wanted);
-  const listed = (some: typeof settings): string => some.map(([key, value]) => `${key}=${value}`).join(', ');
+  const listed = (some: typeof settings): string =>
+    some.map(([key, value]) => (isSecretInstanceKey(key) ? key : `${key}=${value}`)).join(', ');
   const errors: Fault[] = [];
   for (const prefixes of FALLBACKS) {
-    const lost = settings.filter(([key]) => prefixes.some((prefix) => key.startsWith(prefix)));
+    // A route of the file must not come back without the password that it got by hand.
+    const lost = settings.filter(([key]) => !isOptionKey(key) && prefixes.some((prefix) => key.startsWith(prefix)));
     const kept = settings.filter((one) => !lost.includes(one));
     try {
       const manual = Object.fromEntries(kept);
-      const outcome = await kind.create(scene, {
-        ...wanted,
-        config: { ...manual, ...withManualRoutes(wanted.config, manualRoutesOf(manual)) },
-      });
-      if (kept.length > 0) scene.note(wanted, `It gets back what it had before the stack went down: ${listed(kept)}`);
+      const merged = { ...manual, ...withManualRoutes(wanted.config, manualRoutesOf(manual)) };
+      const names = routeNamesOf(merged);
+      const hasRoute = (key: string): boolean => key in wanted.config || !isOptionKey(key) || names.includes(optionOfKey(key)?.name ?? '');
+      const config = Object.fromEntries(Object.entries(merged).filter(([key]) => hasRoute(key)));
+      const outcome = await kind.create(scene, { ...wanted, config });
+      const back = kept.filter(([key]) => hasRoute(key));
+      if (back.length > 0) scene.note(wanted, `It gets back what it had before the stack went down: ${listed(back)}`);
       if (lost.length > 0) scene.note(wanted, `It does not get back ${listed(lost)}: ${publicMessageOf(errors[0])}`);
       return outcome;
     } catch (error) {

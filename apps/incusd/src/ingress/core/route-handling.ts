@@ -1,0 +1,89 @@
+/** What the options of a route mean, given the other routes of its host and the server's settings. */
+import { createHash, hash } from 'node:crypto';
+import { isInDomain, isPrivateName, parseDomains } from '@incus/api/ingress/domains.js';
+import { DEFAULT_HOST, isPassthrough, routeName } from '@incus/api/ingress/route-config.js';
+import {
+  BACKEND_PROTOCOLS,
+  CONSOLE_TARGET,
+  linesOf,
+  listItemsOf,
+  mergedOptions,
+  parseHeader,
+  parseRedirect,
+  type RouteOptions,
+} from '@incus/api/ingress/route-options.js';
+import { parseHash, routeUsersOf } from '@incus/api/ingress/route-passwords.js';
+import type { ServerConfigValues } from '@incus/api/server/server-config.js';
+import { isTrue } from '@incus/api/values/go-text.js';
+import type { RouteClaim } from '@incus/db/repositories/ingress/routes.repository.js';
+import { PRIVATE_SUBNETS } from '@incus/drivers/haproxy/ingress/config-words.js';
+import type { Handling } from '@incus/drivers/haproxy/ingress/route-handling.js';
+
+export interface RoutePolicy {
+  /** Undefined: private names take all visitors. */
+  readonly privateDomains: readonly string[] | undefined;
+  /** As visitors see it. */
+  readonly httpsPort: number;
+}
+
+export const routePolicyOf = (settings: ServerConfigValues): RoutePolicy => ({
+  privateDomains: settings.bool('ingress.private_visitors') ? parseDomains(settings.text('ingress.private_domains')) : undefined,
+  httpsPort: settings.int('ingress.public_https_port') || settings.int('ingress.https_port'),
+});
+
+/** It names the counters and the log of a route. */
+export const routeId = (projectId: number, name: string): string => hash('sha256', `${projectId} ${name}`).slice(0, 24);
+
+/** Not while a different instance has a path or a password on that host, which the proxy could then not honour. @param ofHost All its claims. */
+export const isPassedThrough = (ofHost: readonly RouteClaim[]): boolean =>
+  ofHost.some(isPassthrough) &&
+  ofHost.every(({ host, path, options }) => host === DEFAULT_HOST || (path === '/' && !options.password && !options.redirect));
+
+export function visitorsOf(host: string, { allow }: RouteOptions, { privateDomains }: RoutePolicy): Handling['visitors'] {
+  const items = listItemsOf(allow);
+  if (items.includes('any')) return 'any';
+  if (items.join() === 'private') return 'private';
+  if (items.length > 0) return items.flatMap((item) => (item === 'private' ? PRIVATE_SUBNETS : item));
+  if (isInDomain(host, 'localhost')) return 'local';
+  return privateDomains !== undefined && isPrivateName(host, privateDomains) ? 'private' : 'any';
+}
+
+function redirectUrl(value: string, { httpsPort }: RoutePolicy): string {
+  const to = parseRedirect(value);
+  if (to === undefined) return '';
+  const port = to.port ?? (to.scheme === undefined && httpsPort !== 443 ? httpsPort : undefined);
+  return `${to.scheme ?? 'https'}://${to.host}${port === undefined ? '' : `:${port}`}${to.path}`;
+}
+
+/** The proxy never gets a password in the clear. */
+const usersOf = (passwords: string | undefined, salt: Buffer): Handling['users'] =>
+  routeUsersOf(passwords).map(({ name, secret }) => ({
+    name,
+    ...(parseHash(secret) ?? { salt, digest: createHash('sha256').update(secret).update(salt).digest() }),
+  }));
+
+/** @param sharers The claims of one route. @param ofHost Those of its host. */
+export function handlingOf(sharers: readonly RouteClaim[], ofHost: readonly RouteClaim[], policy: RoutePolicy): Handling {
+  const first = sharers[0]!;
+  const options = mergedOptions(sharers);
+  const isPassed = isPassedThrough(ofHost);
+  const speaksTls = options.to === CONSOLE_TARGET || (!isPassed && sharers.some(isPassthrough));
+  const plain = { visitors: visitorsOf(first.host, options, policy), users: [], redirect: '', stripsPath: false, headers: [] };
+  if (isPassed) {
+    const httpPort = options.http_port ? Number(options.http_port) : undefined;
+    return { ...plain, protocol: 'http', servesPlain: false, passthrough: { httpPort, sendsProxy: isTrue(options.proxy_protocol) } };
+  }
+  return {
+    ...plain,
+    users: usersOf(options.password, Buffer.from(routeId(first.projectId, routeName(first)))),
+    protocol: speaksTls ? 'https' : (BACKEND_PROTOCOLS.find((one) => one === options.backend) ?? 'http'),
+    redirect: redirectUrl(options.redirect ?? '', policy),
+    stripsPath: isTrue(options.strip_path),
+    headers: linesOf(options.headers).flatMap((line) => {
+      const header = parseHeader(line);
+      return header === undefined ? [] : [header];
+    }),
+    servesPlain: isTrue(options.plain_http),
+    passthrough: undefined,
+  };
+}

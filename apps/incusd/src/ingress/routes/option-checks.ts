@@ -1,0 +1,38 @@
+/** The options of a route as its status shows them. */
+import { isPassthrough } from '@incus/api/ingress/route-config.js';
+import { givenOptions, mergedOptions, type RouteOptionName, type RouteOptions } from '@incus/api/ingress/route-options.js';
+import { routeUsersOf } from '@incus/api/ingress/route-passwords.js';
+import type { RouteCheck } from '@incus/api/ingress/route.js';
+import type { RouteClaim } from '@incus/db/repositories/ingress/routes.repository.js';
+import { LOOPBACK_SUBNETS } from '@incus/drivers/haproxy/ingress/config-words.js';
+import { isPassedThrough, type RoutePolicy, visitorsOf } from '../core/route-handling.js';
+
+function withoutSecrets({ password, ...options }: RouteOptions): RouteOptions {
+  const users = routeUsersOf(password).map(({ name }) => name);
+  return users.length === 0 ? options : { ...options, password: users.join() };
+}
+
+/** @param sharers All claims of the route. @param ofHost Those of its host. */
+export function shownOptions(sharers: readonly RouteClaim[], ofHost: readonly RouteClaim[], policy: RoutePolicy): RouteOptions {
+  const { passthrough: _, ...options } = withoutSecrets(mergedOptions(sharers));
+  const visitors = options.allow ? 'any' : visitorsOf(sharers[0]!.host, {}, policy);
+  return {
+    ...(visitors !== 'any' && { allow: visitors === 'local' ? LOOPBACK_SUBNETS.join() : 'private' }),
+    ...options,
+    ...(isPassedThrough(ofHost) && { passthrough: 'true' }),
+  };
+}
+
+/** @returns A warning if an instance does not get what its own options say. It names no instance, because the caller may not see all. */
+export function optionsProblem(sharers: readonly RouteClaim[], ofHost: readonly RouteClaim[]): RouteCheck | undefined {
+  if (sharers.some(isPassthrough) && !isPassedThrough(ofHost)) {
+    const message = 'TLS is not passed through, because a different instance has a path, a password or a redirect on this host';
+    return { status: 'warning', message, x_actions: [{ label: 'Remove that route, or use a different host' }] };
+  }
+  const all = sharers.map((one) => withoutSecrets(mergedOptions([one])));
+  const differs = (name: RouteOptionName): boolean => name !== 'shared' && all.some((one) => one[name] !== all[0]?.[name]);
+  const names = givenOptions(mergedOptions(sharers)).filter(differs);
+  if (names.length === 0) return undefined;
+  const message = `Its instances differ in ${names.join(', ')}. For each option, the oldest instance that has it decides`;
+  return { status: 'warning', message, x_actions: [{ label: 'Give all instances of the route the same options' }] };
+}

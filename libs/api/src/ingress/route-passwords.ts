@@ -1,0 +1,74 @@
+/** The value of the option `password`. The proxy checks it for every request, so its hash is a fast one (decision 139). */
+import { quote } from '../values/go-text.js';
+import type { Check } from '../values/value-checks.js';
+
+// Node and browsers both have these.
+declare const atob: (base64: string) => string;
+declare const btoa: (bytes: string) => string;
+declare const TextEncoder: new () => { encode(text: string): Uint8Array };
+declare const crypto: {
+  getRandomValues(bytes: Uint8Array): Uint8Array;
+  readonly subtle: { digest(algorithm: 'SHA-256', bytes: Uint8Array): Promise<ArrayBuffer> };
+};
+
+const USERS_MAX = 16;
+const SCHEME = '{SSHA256}';
+const DIGEST_BYTES = 32;
+const SALT_BYTES = 12;
+/** The digest and 4 to 32 bytes of salt. */
+const HASH = /^\{SSHA256\}(?:[A-Za-z\d+/]{4}){12,20}(?:[A-Za-z\d+/]{4}|[A-Za-z\d+/]{3}=|[A-Za-z\d+/]{2}==)?$/;
+/** What htpasswd and its like write. It must not pass for the password itself. */
+const OTHER_HASH = /^(\$[a-z\d]{1,8}\$.*\$|\{[A-Z][A-Z\d-]*\}.)/;
+
+export interface SaltedDigest {
+  /** SHA-256 of the password and then the salt. */
+  readonly digest: Uint8Array;
+  readonly salt: Uint8Array;
+}
+
+export interface RouteUser {
+  readonly name: string;
+  /** As it was written. */
+  readonly secret: string;
+}
+
+export const routeUsersOf = (value = ''): RouteUser[] =>
+  value
+    .split(/\r?\n/)
+    .filter((line) => line.trim() !== '')
+    .map((line) => {
+      const [name = '', ...rest] = line.split(':');
+      return { name, secret: rest.join(':') };
+    });
+
+/** @returns Undefined for a password in the clear. */
+export function parseHash(secret: string): SaltedDigest | undefined {
+  if (!HASH.test(secret)) return undefined;
+  const bytes = Uint8Array.from(atob(secret.slice(SCHEME.length)), (character) => character.charCodeAt(0));
+  return { digest: bytes.slice(0, DIGEST_BYTES), salt: bytes.slice(DIGEST_BYTES) };
+}
+
+/** It never quotes what may be a password. */
+export const passwordsError: Check = (value) => {
+  const users = routeUsersOf(value);
+  if (users.length === 0 || users.length > USERS_MAX) return `A route can have 1 to ${USERS_MAX} users`;
+  for (const { name, secret } of users) {
+    if (secret === '' || !/^[^\s\p{Cc}]{1,64}$/u.test(name)) return 'Write USER:PASSWORD, one in each line. A user name has no spaces';
+    if (secret.length > 200 || /\p{Cc}/u.test(secret)) return `The password of ${quote(name)} is too long, or has a control character`;
+    if (OTHER_HASH.test(secret) && parseHash(secret) === undefined)
+      return `The password of ${quote(name)} is a hash that routes cannot check, such as those of htpasswd. Give the password itself`;
+  }
+  return undefined;
+};
+
+/** The same value, in which each password in the clear is replaced by its hash. It must have passed {@link passwordsError}. */
+export async function hashedPasswords(value: string): Promise<string> {
+  const lines = routeUsersOf(value).map(async ({ name, secret }) => `${name}:${parseHash(secret) ? secret : await hashOf(secret)}`);
+  return (await Promise.all(lines)).join('\n');
+}
+
+async function hashOf(password: string): Promise<string> {
+  const salt = crypto.getRandomValues(new Uint8Array(SALT_BYTES));
+  const digest = await crypto.subtle.digest('SHA-256', Uint8Array.of(...new TextEncoder().encode(password), ...salt));
+  return SCHEME + btoa(String.fromCharCode(...new Uint8Array(digest), ...salt));
+}

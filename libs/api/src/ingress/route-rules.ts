@@ -1,0 +1,68 @@
+/** Which routes and options fit together. */
+import type { ConfigMap } from '../values/config-map.js';
+import { quote } from '../values/go-text.js';
+import { coversHost, DEFAULT_HOST, isPassthrough, optionOfKey, routeName, ROUTES_KEY, routesOf, type RouteSpec } from './route-config.js';
+import { CONSOLE_TARGET, givenOptions, parseRedirect, type RouteOptionName } from './route-options.js';
+
+export type RouteOwner = 'instance' | 'server';
+
+const OF_PASSTHROUGH: readonly RouteOptionName[] = ['http_port', 'proxy_protocol'];
+const WITH_PASSTHROUGH: readonly RouteOptionName[] = ['passthrough', 'allow', 'shared', 'to', ...OF_PASSTHROUGH];
+const WITHOUT_REDIRECT: readonly RouteOptionName[] = ['backend', 'strip_path', 'to'];
+
+function passthroughProblem(route: RouteSpec, all: readonly RouteSpec[]): string | undefined {
+  const given = givenOptions(route.options);
+  if (!isPassthrough(route)) {
+    const idle = given.find((name) => OF_PASSTHROUGH.includes(name));
+    return idle && `the option ${idle} needs passthrough`;
+  }
+  const unread = given.find((name) => !WITH_PASSTHROUGH.includes(name));
+  if (unread !== undefined) return `the option ${unread} cannot be used with passthrough, because the proxy does not see the requests`;
+  const isDivided = route.path !== '/' || all.some((other) => other !== route && other.host === route.host);
+  return isDivided ? 'passthrough takes a whole host, so no route of that host can have a path' : undefined;
+}
+
+function redirectProblem({ host, path, options = {} }: RouteSpec): string | undefined {
+  const to = parseRedirect(options.redirect ?? '');
+  if (to === undefined) return undefined;
+  const idle = givenOptions(options).find((name) => WITHOUT_REDIRECT.includes(name));
+  if (idle !== undefined) return `the option ${idle} cannot be used with redirect`;
+  const isSameHost = to.port === undefined && (host === to.host || (path !== '/' && coversHost(host, to.host)));
+  return isSameHost && `${to.path}/`.startsWith(path === '/' ? path : `${path}/`) ? 'it would redirect to itself' : undefined;
+}
+
+function targetProblem({ port, options: { to: target, redirect, backend } = {} }: RouteSpec, owner: RouteOwner): string | undefined {
+  if (owner === 'instance') return target && 'only a route of the server can have the option "to"';
+  if (!target && !redirect)
+    return 'a route of the server needs the option "to" or "redirect". A route of an instance needs the name of that instance';
+  return target === CONSOLE_TARGET && (port !== undefined || backend)
+    ? 'the console takes neither a port nor the option backend'
+    : undefined;
+}
+
+/** @param all The routes of the same owner. @returns What is wrong with the route as a whole. Each option has passed its own check. */
+export function routeProblem(route: RouteSpec, all: readonly RouteSpec[], owner: RouteOwner): string | undefined {
+  const problem =
+    passthroughProblem(route, all) ??
+    redirectProblem(route) ??
+    targetProblem(route, owner) ??
+    (route.path === '/' && givenOptions(route.options).includes('strip_path') ? 'it has no path that strip_path could remove' : undefined);
+  if (!problem) return undefined;
+  return `Route ${quote(routeName(route))}${route.host === DEFAULT_HOST ? ', which always passes TLS through,' : ''} is invalid: ${problem}`;
+}
+
+/**
+ * An option for a route that does not exist is refused, because its host may be misspelled. One that outlasts its route stays.
+ * @param stored The configuration before the change.
+ */
+export function routeKeysError(config: ConfigMap, stored: ConfigMap, owner: RouteOwner): string | undefined {
+  const isChanged = (key: string): boolean => key.startsWith(ROUTES_KEY) && (config[key] ?? '') !== (stored[key] ?? '');
+  const changed = Object.keys({ ...stored, ...config }).filter(isChanged);
+  if (changed.length === 0) return undefined;
+  const routes = routesOf(config);
+  const names = new Set(routes.map(routeName));
+  const orphan = changed.find((key) => key !== ROUTES_KEY && config[key] && !names.has(optionOfKey(key)?.name ?? ''));
+  if (orphan !== undefined)
+    return `The key ${quote(orphan)} belongs to no route. ${ROUTES_KEY} has ${[...names].slice(0, 5).join(', ') || 'none'}`;
+  return routes.map((route) => routeProblem(route, routes, owner)).find((problem) => problem !== undefined);
+}
