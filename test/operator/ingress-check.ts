@@ -1,11 +1,12 @@
 /** Judges the routes after each action. With real containers, every member must serve the page of an instance that has the route. */
 import { execFile } from 'node:child_process';
 import { setTimeout as pause } from 'node:timers/promises';
+import type { Route } from '@incus/api/ingress/route.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { OperatedCluster } from './cluster.js';
 import { runIn } from './mesh/probes.js';
-import { holdersOf, routeNames } from './steps/ingress.js';
+import { ALLOWED, holdersOf, isLockedName, routeNames } from './steps/ingress.js';
 import { type Instance, instanceKey, type World } from './world.js';
 
 const SETTLE_MS = 20_000;
@@ -14,11 +15,20 @@ const LOOK_MS = 250;
 export async function routeProblems(cluster: OperatedCluster, world: World): Promise<string[]> {
   const names = new Set(Object.values(world.instances).flatMap(routeNames));
   const split = [...names].filter((name) => new Set(holdersOf(world, name).map(({ project }) => project)).size > 1);
-  if (split.length > 0 || !cluster.isReal) return split.map((name) => `the host of ${name} is in two projects`);
+  if (split.length > 0) return split.map((name) => `the host of ${name} is in two projects`);
+  const unlocked = [...names].some(isLockedName) ? await unlockedRoutes(cluster, world) : [];
+  if (unlocked.length > 0 || !cluster.isReal) return unlocked;
   for (const deadline = Date.now() + SETTLE_MS; ; await pause(LOOK_MS)) {
     const problems = await pageProblems(cluster, world).catch((error: unknown) => [messageOf(error)]);
     if (problems.length === 0 || Date.now() > deadline) return problems;
   }
+}
+
+async function unlockedRoutes(cluster: OperatedCluster, { members }: World): Promise<string[]> {
+  const routes = await cluster.api(Object.keys(members)[0] ?? '').get<Route[]>('/1.0/x-routes?all-projects=true');
+  return routes.flatMap(({ name, options }) =>
+    isLockedName(name) && options?.allow !== ALLOWED ? `${name} has lost its list of visitors` : [],
+  );
 }
 
 async function pageProblems(cluster: OperatedCluster, { instances, members, networks }: World): Promise<string[]> {

@@ -29,7 +29,9 @@ const app = createServer(answer).listen(APP.port, APP.address);
 const tlsApp = createTlsServer(keyPairFor('own'), (_, response) => response.end('by its own TLS')).listen(TLS_APP.port, APP.address);
 /** Version 2 of the PROXY protocol has the source of an IPv4 connection at this place. */
 const afterProxyHeader = createTcpServer((socket) =>
-  socket.on('error', () => undefined).once('data', (header) => afterProxyHeader.emit('source', header.subarray(16, 20).join('.'), socket.destroy())),
+  socket
+    .on('error', () => undefined)
+    .once('data', (header) => afterProxyHeader.emit('source', header.subarray(16, 20).join('.'), socket.destroy())),
 ).listen(AFTER_PROXY_HEADER.port, APP.address);
 
 afterAll(async () => {
@@ -52,7 +54,8 @@ describe.each([
   ['the member of the backend', home],
   ['a different member', other],
 ])('through %s', (_, bed) => {
-  const statusOf = async (path: string, options?: RequestOptions): Promise<number> => (await bed.visit(`https://${HOST}${path}`, options)).status;
+  const statusOf = async (path: string, options?: RequestOptions): Promise<number> =>
+    (await bed.visit(`https://${HOST}${path}`, options)).status;
 
   test('a list takes only its addresses, whatever a header claims', async () => {
     await serve({ visitors: ['127.0.76.0/25', '127.0.77.7', '2001:db8::/32'] });
@@ -63,8 +66,13 @@ describe.each([
 
   test('a password is asked for, and the backend does not get it', async () => {
     await serve({ users: [ANN] });
-    expect(await bed.visit(`https://${HOST}/`)).toMatchObject({ status: 401, headers: { 'www-authenticate': expect.stringMatching(/^Basic /) } });
-    expect(await Promise.all(['änn:wrong', 'bob:sé:cret', 'änn:', ':'].map((auth) => statusOf('/', { auth })))).toEqual([401, 401, 401, 401]);
+    expect(await bed.visit(`https://${HOST}/`)).toMatchObject({
+      status: 401,
+      headers: { 'www-authenticate': expect.stringMatching(/^Basic /) },
+    });
+    expect(await Promise.all(['änn:wrong', 'bob:sé:cret', 'änn:', ':'].map((auth) => statusOf('/', { auth })))).toEqual([
+      401, 401, 401, 401,
+    ]);
     expect(seenIn((await bed.visit(`https://${HOST}/`, AS_ANN)).text).headers.authorization).toBeUndefined();
   });
 
@@ -72,14 +80,19 @@ describe.each([
     await serve({}, { name: `${HOST}/admin`, users: [ANN] }, { name: `${HOST}/admin/public` });
     const tricks = '/ADMIN //admin /%61dmin/x /./admin /admin;a/x /x/../admin /x/%2e%2e/admin /admin%2fx /\\admin /admin%00'.split(' ');
     expect(await Promise.all(tricks.map((path) => statusOf(path)))).toEqual(tricks.map(() => 400));
-    expect(await Promise.all(['/admin/x', '/admins', '/A//b', '/admin/public/X'].map((path) => statusOf(path)))).toEqual([401, 200, 200, 200]);
+    expect(await Promise.all(['/admin/x', '/admins', '/A//b', '/admin/public/X'].map((path) => statusOf(path)))).toEqual([
+      401, 200, 200, 200,
+    ]);
     await serve({ name: '*.site.test' }, { name: `${HOST}/admin`, users: [ANN] });
     expect([await statusOf('/%61dmin'), await statusOf('/other'), await statusOf('/admin', AS_ANN)]).toEqual([400, 200, 200]);
   });
 
   test('a redirect keeps the rest of the path and the query, and has the headers of its route', async () => {
     const headers = [['strict-transport-security', 'max-age=1']] as const;
-    await serve({ targets: [], redirect: 'https://b.test', headers }, { name: `${HOST}/old`, targets: [], redirect: 'http://c.test:81/new' });
+    await serve(
+      { targets: [], redirect: 'https://b.test', headers },
+      { name: `${HOST}/old`, targets: [], redirect: 'http://c.test:81/new' },
+    );
     expect(await bed.visit(`https://${HOST}//x?a=%0d`)).toMatchObject({
       status: 308,
       headers: { location: 'https://b.test//x?a=%0d', 'strict-transport-security': 'max-age=1' },
@@ -95,12 +108,23 @@ describe.each([
     expect((await bed.visit(`https://${HOST}/app?q`, { headers: { accept: 'text/html' } })).headers.location).toBe('/app/?q');
     const locations = ['/login', '/app/login', `https://${HOST}/apple`, 'https://b.test/x', '//b.test/x', 'near'];
     const answers = await Promise.all(locations.map((location) => bed.visit(`https://${HOST}/app/go?${location}`)));
-    expect(answers.map(({ headers }) => headers.location)).toEqual(['/app/login', '/app/login', `https://${HOST}/app/apple`, ...locations.slice(3)]);
+    expect(answers.map(({ headers }) => headers.location)).toEqual([
+      '/app/login',
+      '/app/login',
+      `https://${HOST}/app/apple`,
+      ...locations.slice(3),
+    ]);
   });
 
   test('headers replace and remove those of the backend, and their text stays text', async () => {
     const odd = `%[src] "\\ ; #|,${'x'.repeat(2_900)}`;
-    await serve({ headers: [['x-frame-options', 'SAMEORIGIN'], ['server', ''], ['x-odd', odd]] });
+    await serve({
+      headers: [
+        ['x-frame-options', 'SAMEORIGIN'],
+        ['server', ''],
+        ['x-odd', odd],
+      ],
+    });
     const { headers } = await bed.visit(`https://${HOST}/`);
     expect([headers['x-frame-options'], headers['server'], headers['x-odd']]).toEqual(['SAMEORIGIN', undefined, odd]);
   });
@@ -116,7 +140,9 @@ describe.each([
 
   test('an upgrade to HTTP/2 does not reach the backend', async () => {
     await serve({});
-    const upgrades = ['h2c', 'websocket, H2C', 'TLS/1.2'].map((upgrade) => bed.visit(`https://${HOST}/`, { headers: { ...WEBSOCKET, upgrade } }));
+    const upgrades = ['h2c', 'websocket, H2C', 'TLS/1.2'].map((upgrade) =>
+      bed.visit(`https://${HOST}/`, { headers: { ...WEBSOCKET, upgrade } }),
+    );
     expect((await Promise.all(upgrades)).map(({ text }) => seenIn(text).headers.upgrade)).toEqual([undefined, undefined, undefined]);
   });
 
@@ -133,7 +159,8 @@ describe.each([
     await serve({});
     const options = { host: bed.address, servername: HOST, rejectUnauthorized: false };
     const client = version === 'HTTP/2' ? connectHttp2(`https://${bed.address}`, options) : undefined;
-    const sent = client?.request({ ':authority': HOST, ':path': '/held' }) ?? request({ ...options, path: '/held', headers: { host: HOST } }).end();
+    const sent =
+      client?.request({ ':authority': HOST, ':path': '/held' }) ?? request({ ...options, path: '/held', headers: { host: HOST } }).end();
     const [held] = (await once(app, 'held')) as [ServerResponse];
     sent.on('error', () => undefined).destroy();
     await until(() => held.destroyed, 1_000, 'the connection to the backend to end').finally(() => client?.destroy());
@@ -143,7 +170,8 @@ describe.each([
   test('a trial passes every lock, is not counted, and tells what is wrong', async () => {
     await serve({ name: 't.site.test', users: [ANN], visitors: ['192.0.2.1'] }, { name: 'closed.site.test', targets: [TLS_APP] });
     const entrance = { address: bed.address, port: 443, secret: TRIAL_SECRET, needsProxyLine: false };
-    const tried = (host: string, path: string, secret = TRIAL_SECRET) => tryRoute({ ...entrance, secret }, { host, path, isPassthrough: false });
+    const tried = (host: string, path: string, secret = TRIAL_SECRET) =>
+      tryRoute({ ...entrance, secret }, { host, path, isPassthrough: false });
     expect(await tried('t.site.test', '/')).toEqual({ outcome: 'answered', status: 200 });
     expect(await tried('t.site.test', '/broken')).toEqual({ outcome: 'answered', status: 502 });
     expect(await tried('unknown.site.test', '/')).toEqual({ outcome: 'closed', status: 0 });
@@ -155,7 +183,8 @@ describe.each([
     const name = `log${bed.address.at(-1)}.site.test`;
     await serve({ name }, { name: `${name}/in`, users: [ANN] }, { name: `plain.${name}` });
     for (const url of [`${name}/a"b?token=1`, `${name}/in`, `plain.${name}/x`]) await bed.visit(`https://${url}`, from('127.0.76.1'));
-    const logs = (of: ProxyBed) => Promise.all([name, `${name}/in`, `plain.${name}`].map((route) => of.proxy.requestsOf(bedRouteId(route), 5)));
+    const logs = (of: ProxyBed) =>
+      Promise.all([name, `${name}/in`, `plain.${name}`].map((route) => of.proxy.requestsOf(bedRouteId(route), 5)));
     await until(async () => (await logs(bed)).flat().length === 3, 2_000, 'the log');
     const common = { client: '127.0.76.1', method: 'GET', problem: '', time: expect.stringMatching(/^2\d{3}-/) };
     expect(await logs(bed)).toMatchObject([
@@ -190,7 +219,12 @@ test('behind a trusted proxy the visitor is the last address that is not trusted
   expect(seen.map((headers) => headers['x-forwarded-for'])).toEqual(['203.0.113.9', '2001:db8::1', '203.0.113.9', '0.0.0.0']);
   expect(seen[0]?.['x-forwarded-proto']).toBe('https');
   expect((await through(HOST, '10.0.0.1', '127.0.75.2')).status).toBe(308);
-  const asked = [['lan', '203.0.113.9'], ['lan', '10.0.0.1'], ['here', '10.0.0.1'], ['here', '127.0.0.1']];
+  const asked = [
+    ['lan', '203.0.113.9'],
+    ['lan', '10.0.0.1'],
+    ['here', '10.0.0.1'],
+    ['here', '127.0.0.1'],
+  ];
   const answers = await Promise.all(asked.map(([name, chain = '']) => through(`${name}.site.test`, chain)));
   expect(answers.map(({ status }) => status)).toEqual([403, 200, 403, 200]);
 });
@@ -235,7 +269,10 @@ describe.each([
     expect((await bed.visit('https://mail.site.test/', { servername: HOST, headers: WEBSOCKET })).status).toBe(421);
 
     await serve({}, { ...mail, name: '*', passthrough: { ...passthrough, httpPort: APP.port } }, { name: 'part.site.test/x' });
-    expect([await textOf('https://unknown.test/'), await textOf('https://a/', { servername: '' })]).toEqual(['by its own TLS', 'by its own TLS']);
+    expect([await textOf('https://unknown.test/'), await textOf('https://a/', { servername: '' })]).toEqual([
+      'by its own TLS',
+      'by its own TLS',
+    ]);
     expect(seenIn(await textOf('http://unknown.test/.well-known/acme-challenge/t')).headers['x-forwarded-proto']).toBe('http');
     expect([(await bed.visit('https://part.site.test/y')).status, (await bed.visit('http://part.site.test/y')).status]).toEqual([404, 404]);
   });
@@ -256,7 +293,12 @@ describe.each([
 });
 
 test('a visitor cannot claim an address as a member does', async () => {
-  await serve({ name: 'mail.site.test', targets: [TLS_APP], visitors: ['192.0.2.1'], passthrough: { httpPort: undefined, sendsProxy: false } });
+  await serve({
+    name: 'mail.site.test',
+    targets: [TLS_APP],
+    visitors: ['192.0.2.1'],
+    passthrough: { httpPort: undefined, sendsProxy: false },
+  });
   const outer = connectTls({ host: home.address, port: 443, servername: '192.0.2.1_passed', rejectUnauthorized: false });
   outer.on('error', () => undefined);
   await once(outer, 'secureConnect');

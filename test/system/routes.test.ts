@@ -75,7 +75,7 @@ test.each([
   ['exact.wild.lan', { name: 'two' }],
   ['shop.lan/api/../admin', { status: 400 }],
   ['shop.lan/api/%2E.%2fadmin', { status: 400 }],
-  ['shop.lan/.well-known/acme-challenge/token', { status: 404 }],
+  ['shop.lan/.well-known/acme-challenge/token', { name: 'one' }],
   ['unknown.lan', { status: 0 }],
   ['_relay', { status: 0 }],
 ])('%s gives %j', async (url, expected) => {

@@ -33,6 +33,8 @@ export const PREPARATIONS = [
   { name: 'stock daemon 7.0', needs: ['stock programs'] },
   { name: 'backup servers', needs: ['test packages'] },
   { name: 'stack servers', needs: ['test packages'] },
+  { name: 'web servers', needs: ['test packages'] },
+  { name: 'HAProxy 3', needs: ['test packages'] },
   { name: 'other QEMUs', needs: ['VM image'], installs: ['qemu-system-arm', 'qemu-efi-aarch64'] },
   { name: 'Debian VM image', needs: ['container image', 'other QEMUs', 'build'] },
   { name: 'Docker image', needs: ['container image'] },

@@ -11,12 +11,14 @@ import {
   ensurePackages,
   ensureSubordinateIds,
   isDebian,
+  newerHaproxy,
   newerQemu,
   stockClient70,
   stockDaemon70,
   stockIncus,
   stockLxd,
   stockVariables,
+  webServers,
 } from '../debian.mjs';
 import { fetchRestic, isNewEnough, RESTIC, RESTIC_MIN } from '../restic.mjs';
 import { cache, isDebianRoot, NEWER_QEMU, root } from './place.mjs';
@@ -109,6 +111,12 @@ const STEPS = {
   },
   'released daemons'() {
     make('test/fixtures/released-daemon.mjs');
+  },
+  'web servers'() {
+    if (webServers(cache, say) === undefined) throw new Error('nginx and Apache could not be unpacked');
+  },
+  'HAProxy 3'() {
+    if (newerHaproxy(cache, 'trixie', say) === undefined) throw new Error('Debian 13 has no HAProxy for this host');
   },
   'other QEMUs'() {
     for (const [name, suite] of Object.entries(NEWER_QEMU))

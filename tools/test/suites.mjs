@@ -4,7 +4,7 @@
  */
 import { availableParallelism } from 'node:os';
 import { DIRECTORIES } from '../../jest.config.mjs';
-import { newerQemu } from '../debian.mjs';
+import { newerHaproxy, newerQemu } from '../debian.mjs';
 import { cache, NEWER_QEMU, OWN_NETWORK } from './place.mjs';
 
 /** `npm run check`, `npm test`, `.ci/run` and `npm run test:all`. Each tier includes those before it. */
@@ -234,6 +234,7 @@ export const SUITES = [
     ...daemon('stacks/'),
   ]),
   slow('release/reverse-proxy', release('reverse-proxy.'), [...CONSOLE, 'docs/access/reverse-proxy.md'], 'stack servers'),
+  slow('release/route-backends', release('route-backends.'), drivers('haproxy/'), 'web servers'),
   forRelease('routes', 'route', drivers('haproxy/ acme/'), daemon('ingress/ cluster/acme/ protection/'), NETWORKS, [
     'test/bench/availability/',
   ]),
@@ -256,6 +257,16 @@ export const SUITES = [
     environment: { INCUS_TEST_RELEASES: 'trixie' },
   },
   { ...variant('etcd', [...ETCD_TESTS, ...release('cluster-tour.')], CLUSTER), environment: { INCUS_TEST_LOG: 'etcd' } },
+  {
+    ...variant(
+      'haproxy-3',
+      [...system('ingress- routes.'), ...release('route-backends. route-options.')],
+      drivers('haproxy/'),
+      'web servers',
+      'HAProxy 3',
+    ),
+    path: () => newerHaproxy(cache, 'trixie'),
+  },
   // On Debian 12 that is QEMU 7.2, here also for arm64 guests.
   variant('qemu-host', BASIC_VM_TESTS, VMS, 'other QEMUs'),
   ...Object.entries(NEWER_QEMU).map(([name, suite]) => ({

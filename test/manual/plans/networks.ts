@@ -27,6 +27,10 @@ export const NETWORK_PLANS: Readonly<Record<string, Plan>> = {
     setup: `${WEB_ON_LAN}; ${FREE_HTTPS_PORT}; incus create debian api; incus project create team -c restricted=true`,
     steps: [{ at: 'incus route list', after: 'has https://shop.example.com:9443 <"$OUTPUT"' }],
   },
+  'docs/networks/route-options.md': {
+    setup: `${WEB_ON_LAN}; incus create debian mail; incus create debian traefik`,
+    steps: [{ at: 'incus route list', after: 'has password=ann <"$OUTPUT"' }],
+  },
   'docs/networks/acls.md': {
     setup: `${WITH_LAN}; incus launch debian web --network lan`,
     steps: [{ at: 'incus config device set web eth0 security.acls', kernelLacks: /needs a kernel with connection tracking/ }],

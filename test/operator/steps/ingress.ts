@@ -6,6 +6,10 @@ import { inProject, type StepKind } from './step.js';
 
 export const routeNames = ({ routes }: Pick<Instance, 'routes'>): string[] => routes.split(',').filter((name) => name !== '');
 
+/** Every route with a path gets this list, so a step that loses the options of a route is found. */
+export const ALLOWED = 'private';
+export const isLockedName = (name: string): boolean => name.includes('/');
+
 const hostOf = (name: string): string => name.replace(/\/.*/, '');
 
 /** The instances that have a route with the host of this one. */
@@ -24,7 +28,7 @@ export const INGRESS_STEPS: Record<string, StepKind> = {
       const { key, ...place } = choice.instance(({ nics }) => !choice.host.isReal || !isEmpty(nics));
       const name = `${choice.name('site')}.localhost${choice.flag('/api')}`;
       return {
-        command: `route add ${place.name} ${name} --no-wait ${inProject(place)}`,
+        command: `route add ${place.name} ${name} --no-wait ${isLockedName(name) ? `--allow ${ALLOWED} ` : ''}${inProject(place)}`,
         effect(world) {
           const instance = get(world.instances, key);
           const isFree = holdersOf(world, name).every(({ project }) => project === place.project);

@@ -24,6 +24,7 @@ const QUERY = {
   recursion: [integer, '0: a list has URLs. 1: it has objects. 2, or 1 for a single object: with state, snapshots and backups.'],
   resumes: [flag, 'Closes the stream when lifecycle events were lost, so that the client resumes with `since`.'],
   reuse: [flag, 'For an instance: joins the NBD session that is open.'],
+  route: [text, 'A route, as `HOST[/PATH]`. A list then has the routes of that host, and waits for their check `request`.'],
   'stack-id': [integer, 'The request fails if the stack of this name has a different ID.'],
   volumes: [flag, 'Deletes the volumes of the stack too.'],
   secret: [text, 'A secret of an operation, which admits an untrusted client.'],

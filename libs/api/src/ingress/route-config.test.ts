@@ -30,7 +30,7 @@ test('every accepted text has only plain characters, contains its host, and read
   expect(accepted.length).toBeGreaterThan(300);
   for (const text of accepted) {
     const routes = parseRoutes(text);
-    expect(formatRoutes(routes)).toMatch(/^(\*\.)?[a-z0-9][a-z0-9.-]*(\/[\w.~@+-]+)*(:[1-9]\d{0,4})?$/);
+    expect(formatRoutes(routes)).toMatch(/^(\*|(\*\.)?[a-z0-9][a-z0-9.-]*)(\/[\w.~@+-]+)*(:[1-9]\d{0,4})?$/);
     expect(text.replace(/[^!-~]/g, '?').toLowerCase()).toContain(routes[0]?.host);
     expect(parseRoutes(formatRoutes(routes))).toEqual(routes);
   }

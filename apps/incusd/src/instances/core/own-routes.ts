@@ -1,5 +1,6 @@
 /** Which routes an instance gets from configuration that was not written for it today: that of a source, a snapshot or a backup. */
 import { randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { routeName, ROUTES_KEY, ROUTES_MAX, routesExcept, routesOf, type RouteSpec, withRoutes } from '@incus/api/ingress/route-config.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import { APPLY_KEYS } from '@incus/api/server/apply.js';
@@ -45,6 +46,8 @@ export function routesForCopy(config: ConfigMap, source: ConfigMap): RoutedConfi
   };
 }
 
+const haveSameRoutes = (one: ConfigMap, other: ConfigMap): boolean => isDeepStrictEqual(routesOf(one), routesOf(other));
+
 /** A random ID, a space, and the routes of the source. The ID differs from that of a mark which the source itself has. */
 const REFRESH_KEY = 'volatile.ingress.refresh';
 
@@ -52,14 +55,14 @@ const REFRESH_KEY = 'volatile.ingress.refresh';
 export function refreshMark({ config, source }: InstancesPost, target: ConfigMap = {}): ConfigMap {
   const endsWithPut = source.type === 'migration' && source.refresh === true && source.x_refresh_config !== true;
   const routes = config[ROUTES_KEY] ?? '';
-  if (!endsWithPut || !config['volatile.uuid'] || routes === (target[ROUTES_KEY] ?? '')) return {};
+  if (!endsWithPut || !config['volatile.uuid'] || haveSameRoutes(config, target)) return {};
   return { [REFRESH_KEY]: `${randomUUID()} ${routes}` };
 }
 
 /** After a refresh, the stock client stores the whole configuration of the source in the copy. */
 export function withOwnRoutes<Put extends { readonly config: ConfigMap }>(view: View, put: Put, own: InstanceRecord): Put {
   const isSame = (key: string): boolean => put.config[key] === own.config[key];
-  if (isSame(ROUTES_KEY)) return put;
+  if (haveSameRoutes(put.config, own.config)) return put;
   const markedRoutes = own.config[REFRESH_KEY]?.replace(/^\S+ /, '');
   const endsRefresh = markedRoutes !== undefined && !isSame(REFRESH_KEY) && markedRoutes === (put.config[ROUTES_KEY] ?? '');
   if (!endsRefresh && (isSame('volatile.uuid') || !isOfOtherInstance(view, put.config, own.id))) return put;

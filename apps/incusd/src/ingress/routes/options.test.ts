@@ -1,0 +1,132 @@
+/** Who may set the options of routes, who sees them, and where they go with their instance. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import type { Route } from '@incus/api/ingress/route.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { type Project, World } from '../../../../../test/fixtures/admission/world.js';
+
+const KEY = 'ingress.routes';
+const SHOP = 'shop.localhost';
+const PASSWORD = `${KEY}.${SHOP}.password`;
+const LOCKED = { [KEY]: SHOP, [PASSWORD]: 'ann:hunter2' };
+
+let world: World;
+let home: Project;
+let away: Project;
+beforeAll(async () => {
+  world = await World.start();
+});
+afterAll(() => world.slice.dispose());
+beforeEach(async () => {
+  [home, away] = [await world.project(), await world.project()];
+  await home.must('POST', 'instances', { name: 'web', source: { type: 'none' }, config: LOCKED });
+  await away.must('POST', 'instances', { name: 'rival', source: { type: 'none' } });
+});
+afterEach(async () => {
+  for (const { name } of [home, away]) await world.slice.ok('DELETE', `/1.0/projects/${name}?force=1`);
+});
+
+const set = (project: Project, name: string, config: ConfigMap) => project.attempt('PATCH', `instances/${name}`, { config });
+const setServer = async (config: ConfigMap) => (await world.slice.ask('PATCH', '/1.0', { config })).error;
+const configOf = async (project: Project, name: string) => (await project.get<Instance>(`instances/${name}`)).config;
+const keysOf = async (project: Project, name: string) =>
+  Object.fromEntries(Object.entries(await configOf(project, name)).filter(([key]) => key.startsWith(KEY)));
+
+/** Asks with one role. */
+async function userWith(name: string, role: object) {
+  const { slice } = world;
+  await slice.ok('POST', '/1.0/x-auth/groups', { name, roles: [role] });
+  const { token } = await slice.ok<{ token: string }>('POST', '/1.0/x-auth/tokens', { name, groups: [name] });
+  const client = await slice.client(name);
+  return (method: string, url: string, body?: object) => slice.askTls(client, method, url, body, { authorization: `Bearer ${token}` });
+}
+
+test('a viewer sees who may log in and the log, but no password', async () => {
+  const ask = await userWith('viewer', { role: 'viewer', type: 'project', name: home.name });
+  const inHome = (path: string) => ask('GET', `/1.0/${path}${path.includes('?') ? '&' : '?'}project=${home.name}`);
+  const seen = await Promise.all(['x-routes', 'instances/web', 'instances?recursion=2', `x-route-log?route=${SHOP}`].map(inHome));
+  expect(seen.map(({ error }) => error)).toEqual(['', '', '', '']);
+  expect(seen[0]?.metadata).toMatchObject([{ options: { password: 'ann', allow: '127.0.0.0/8,::1/128' } }]);
+  expect(JSON.stringify(seen)).not.toContain('hunter2');
+  expect((await away.ask('GET', `x-route-log?route=${SHOP}`)).error).toContain('not found');
+});
+
+test('a wrong option is refused, in an instance and in a profile', async () => {
+  expect(await set(home, 'web', { [`${KEY}.shop.localhots.allow`]: 'private' })).toContain('belongs to no route');
+  expect(await set(home, 'web', { [`${KEY}.${SHOP}.alow`]: 'private' })).toContain('Unknown configuration key');
+  expect(await set(home, 'web', { [`${KEY}.${SHOP}.to`]: '127.0.0.1' })).toContain('only a route of the server');
+  expect(await home.attempt('PATCH', 'profiles/default', { config: { [PASSWORD]: 'a:b' } })).toContain('A profile cannot have');
+});
+
+test('the operator of one instance cannot change the options of a route that it shares', async () => {
+  await home.must('POST', 'instances', { name: 'own', source: { type: 'none' }, config: { [KEY]: SHOP } });
+  const ask = await userWith('sharer', { role: 'operator', type: 'instance', project: home.name, name: 'own' });
+  const config = { [`${KEY}.${SHOP}.redirect`]: 'elsewhere.example' };
+  expect(await world.result(ask('PATCH', `/1.0/instances/own?project=${home.name}`, { config }))).toContain('that you may not edit');
+  expect(await home.get('x-routes')).toMatchObject([{ options: { password: 'ann' } }]);
+});
+
+test('only one project has the default route, and no restricted one', async () => {
+  await world.slice.ok('PATCH', `/1.0/projects/${away.name}`, {
+    config: { restricted: 'true', 'restricted.ingress.domains': 'team.test' },
+  });
+  expect(await set(away, 'rival', { [KEY]: '*' })).toContain('is not allowed in project');
+  await world.slice.ok('PATCH', `/1.0/projects/${away.name}`, { config: { restricted: 'false' } });
+  expect(await set(home, 'web', { [KEY]: `${SHOP},*` })).toBe('');
+  expect(await set(away, 'rival', { [KEY]: '*' })).toContain('a route of a different project overlaps it');
+  expect(await home.get('x-routes?route=*')).toMatchObject([{ name: '*', backends: [{ port: 443 }], options: { passthrough: 'true' } }]);
+});
+
+test('a route of the server has its host alone, and only administrators see it', async () => {
+  const own = (host: string, to = '192.0.2.9'): ConfigMap => ({ [KEY]: `${host}:5000`, [`${KEY}.${host}.to`]: to });
+  expect(await setServer(own(SHOP))).toContain('a route of a different project overlaps it');
+  expect(await setServer({ [KEY]: 'nas.localhost' })).toContain('needs the option');
+  expect(await setServer({ ...own('nas.localhost', '127.0.0.1'), 'ingress.address': '0.0.0.0', 'ingress.http_port': '5000' })).toContain(
+    'the proxy itself',
+  );
+  expect(await setServer(own('nas.localhost'))).toBe('');
+  expect(await set(away, 'rival', { [KEY]: 'nas.localhost/login' })).toContain('a route of a different project overlaps it');
+
+  const ask = await userWith('operator', { role: 'operator', type: 'project', name: 'default' });
+  const post = { name: 'near', source: { type: 'none' }, config: { [KEY]: 'nas.localhost/login' } };
+  expect(await world.result(ask('POST', '/1.0/instances', post))).toContain('that you may not edit');
+  expect((await ask('GET', '/1.0/x-routes')).metadata).toEqual([]);
+  expect((await ask('GET', '/1.0/x-route-log?route=nas.localhost')).error).toContain('not found');
+  expect(await world.slice.ok<Route[]>('GET', '/1.0/x-routes')).toMatchObject([
+    { backends: [{ instance: '', address: '192.0.2.9', port: 5000 }] },
+  ]);
+  expect(await setServer({ [KEY]: '', [`${KEY}.nas.localhost.to`]: '' })).toBe('');
+});
+
+test('options follow a move, and a copy gets none', async () => {
+  await home.must('POST', 'instances', { name: 'copy', source: { type: 'copy', source: 'web' } });
+  expect(await keysOf(home, 'copy')).toEqual({});
+  await home.must('POST', 'instances/web', { migration: true, pool: 'other', project: away.name });
+  expect(await keysOf(away, 'web')).toEqual(LOCKED);
+});
+
+test('a restore lifts no lock, and a route that returns has its own', async () => {
+  const old = { [`${KEY}.old.localhost.allow`]: 'private', [`${KEY}.${SHOP}.plain_http`]: 'true' };
+  expect(await set(home, 'web', { [KEY]: `${SHOP},old.localhost`, [PASSWORD]: '', ...old })).toBe('');
+  await home.must('POST', 'instances/web/snapshots', { name: 's' });
+  expect(await set(home, 'web', { ...LOCKED, ...Object.fromEntries(Object.keys(old).map((key) => [key, ''])) })).toBe('');
+  await home.must('PUT', 'instances/web', { restore: 's' });
+  expect(await keysOf(home, 'web')).toEqual({ ...LOCKED, [KEY]: `${SHOP},old.localhost`, ...old });
+});
+
+test('a refresh leaves the options of its target alone, also where both have the same route', async () => {
+  await home.must('POST', 'instances', { name: 'source', source: { type: 'none' }, config: { [KEY]: SHOP } });
+  const config = await configOf(home, 'source');
+  await home.must('POST', 'instances', { name: 'web', config, source: { type: 'copy', source: 'source', refresh: true } });
+  await home.must('PUT', 'instances/web', { config, profiles: ['default'] });
+  expect(await keysOf(home, 'web')).toEqual(LOCKED);
+});
+
+test('with ingress.private_visitors=false a private name takes all visitors', async () => {
+  await set(away, 'rival', { [KEY]: 'nas.lan' });
+  const allowed = async () => (await away.get<Route[]>('x-routes'))[0]?.options?.allow;
+  expect(await allowed()).toBe('private');
+  await setServer({ 'ingress.private_visitors': 'false' });
+  expect(await allowed()).toBeUndefined();
+  await setServer({ 'ingress.private_visitors': '' });
+});
