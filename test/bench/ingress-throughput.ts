@@ -16,7 +16,7 @@ const [CONNECTIONS, ROUND_MS, HAND_PORT] = [64, 2_000, 444];
 
 const COMMON = `global
   maxconn 1000
-  tune.bufsize 32768
+  tune.bufsize 36864
 defaults
   mode http
   timeout connect 2s

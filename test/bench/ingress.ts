@@ -12,9 +12,11 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ROUTES_MAX } from '@incus/api/ingress/route-config.js';
 import { selfSignedCertificate } from '@incus/client/self-signed.js';
+import { ROUND_TRIP_MS } from '../fixtures/far-link.js';
 import { RoutedPair } from '../fixtures/routed-pair.js';
 import { until } from '../fixtures/until.js';
 import { throughput } from './ingress-throughput.js';
+import { uploads } from './ingress-uploads.js';
 import { conditions, writeResult } from './results.js';
 import { median } from './store-measure.js';
 
@@ -37,7 +39,7 @@ const seconds = (ms: number): string => `${(ms / 1000).toFixed(2)} s`;
 const lines = ['| Figure | Result | Target |', '|---|---|---|'];
 const site = await RoutedPair.start();
 const daemon = site.mesh.pair.member('m1');
-const setRoute = (route: string): Promise<string> => site.incus(`config set web ingress.routes=${HOST},${route}`);
+const setRoute = (route: string): Promise<string> => site.incus(`config set web ingress.routes=${HOST},fast.lan:81,${route}`);
 
 try {
   console.log([conditions(), ...lines].join('\n'));
@@ -51,16 +53,18 @@ try {
   );
   row('The same by the rules for paths, wildcards and shared routes', `${count(general)}: ${(general / hand).toFixed(2)}×`, '');
   row('The same through a different member, so through two proxies', count(relayed), '');
+  await measureUploads();
   await measureNewRoutes();
   await measureChanges();
   await measureInterruption('An update of the service', 'rebuild app web --force');
   await measureInterruption('A move of the service', 'move web --target m2 --stateless');
+  await measurePassingStage();
 } finally {
   await site.mesh.dispose();
 }
 if (process.argv.length === 2) {
   const about = 'Written by `npm run bench:ingress`. Two servers, a witness, the clients and the backends share one host.';
-  const baseline = 'The HAProxy that is configured by hand has as many routes, and the same forwarding headers and buffer size.';
+  const baseline = 'The HAProxy that is configured by hand has as many routes, and the same forwarding headers and buffer size, and no log. The distance of the upload is a relay that delays bytes, with a window of 4 MiB.';
   writeResult('ingress', `## Routes\n\n${about} ${baseline} ${conditions()}\n\n${lines.join('\n')}`);
 }
 
@@ -75,6 +79,21 @@ async function addRoutes(): Promise<void> {
     await site.incus(`launch app sites${first} -c ingress.routes=${hosts.join()}`);
     for (const host of hosts) await site.untilAnswers(host, `sites${first}`);
   }
+}
+
+async function measureUploads(): Promise<void> {
+  const { one, two } = await uploads(site.addresses.m1, HOST, join(daemon.dir, 'upload'), rounds);
+  const speed = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB/s`;
+  const title = `An upload by HTTP/2 at a round trip of ${ROUND_TRIP_MS} ms, beside HTTP/1.1`;
+  row(title, `${speed(two)} beside ${speed(one)}: ${(two / one).toFixed(2)}×`, '≥ 0.7×');
+}
+
+/** It comes last, because the stage stays. */
+async function measurePassingStage(): Promise<void> {
+  await site.incus('move web --target m1 --stateless');
+  await site.incus('route add web passed.lan:81 --passthrough --no-wait');
+  const { ours, hand } = await throughput(site, 'web', routes, rounds);
+  row('Requests a second while a different route passes TLS through', `${count(ours)} beside ${count(hand)}: ${(ours / hand).toFixed(2)}×`, '');
 }
 
 /** From the start of the command, with a new certificate of the cluster's CA. */

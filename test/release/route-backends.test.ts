@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import type { Server } from 'node:net';
+import { connect, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createHash, createPublicKey, hash } from 'node:crypto';
@@ -17,6 +17,7 @@ import { tryRoute } from '@incus/drivers/haproxy/ingress/route-trial.js';
 import { browserPath } from '../fixtures/console/browser.js';
 import { farLink } from '../fixtures/far-link.js';
 import { type BedRoute, ProxyBed, SITE_KEYS, TRIAL_SECRET } from '../fixtures/proxy-bed.js';
+import { until } from '../fixtures/until.js';
 import { startWebServers, WEB_ADDRESS, WEB_KEYS, WEB_PORTS } from '../fixtures/web-servers.js';
 
 jest.setTimeout(120_000);
@@ -82,6 +83,24 @@ afterAll(async () => {
   rpc.forceShutdown();
   for (const server of [app, sockets, ...links]) server.close();
   rmSync(dir, { recursive: true });
+});
+
+test('idle connections from all addresses of one network leave room for other visitors', async () => {
+  const held: Socket[] = [];
+  const hold = (localAddress: string): Promise<boolean> =>
+    new Promise((resolve) => {
+      const socket = connect({ host: home.address, port: 80, localAddress });
+      held.push(socket.on('data', () => resolve(true)).on('error', () => resolve(false)).on('close', () => resolve(false)));
+      socket.write('GET / HTTP/1.1\r\nHost: app.site.test\r\n\r\n');
+    });
+  try {
+    const round = (): Promise<boolean[]> => Promise.all(Array.from({ length: 250 }, (_, at) => hold(`127.9.${at}.1`)));
+    await until(async () => (await round()).includes(false), 20_000, 'a connection to be refused', 0);
+    expect(held.length).toBeGreaterThan(1_000);
+    expect((await home.visit('https://app.site.test/')).status).toBe(200);
+  } finally {
+    for (const socket of held) socket.resetAndDestroy();
+  }
 });
 
 describe.each([

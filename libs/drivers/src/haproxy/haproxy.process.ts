@@ -5,7 +5,7 @@ import { readHelperRecord } from '../host/helpers/helper-record.js';
 import { becomesReady, launchDetached } from '../host/helpers/launch.js';
 import { Helper, type HelperPlan } from '../host/helpers/supervisor.js';
 import { type ProcessIdentity, processUsing, signalProcess } from '../host/kernel/detached.js';
-import { chmod, mkdir, readFile, rm, truncate } from '../host/lanes/files.js';
+import { chmod, mkdir, readFile, rm, stat, truncate } from '../host/lanes/files.js';
 import { change, runStep } from '../host/lanes/steps.js';
 import { USERS } from '../host/programs/confinement.js';
 import { findProgram } from '../host/programs/find-program.js';
@@ -19,6 +19,7 @@ export const HAPROXY_CONFIG = 'haproxy.cfg';
 export const WORKER_ROOT = 'empty';
 const READY_MS_MAX = 60_000;
 const LOG = 'haproxy.log';
+const LOG_BYTES_MAX = 1024 ** 2;
 const RECORD = 'process';
 
 type HaproxyUser = 'ingress' | 'egress';
@@ -103,6 +104,12 @@ export class HaproxyProcess {
     if (!(await becomesReady(master, () => this.serves(before), READY_MS_MAX))) throw notStarted('no answer', (await this.read(LOG)) ?? '');
     // Only now: after a failed reload the master runs the new program too, and the worker does not.
     await this.master.compareProgram();
+  }
+
+  /** Visitors can cause messages, as by leaving while their request waits, and the directory is in memory. */
+  async boundLog(): Promise<void> {
+    const size = (await ifPresent(stat(this.path(LOG))))?.size ?? 0;
+    if (size > LOG_BYTES_MAX) await ifPresent(truncate(this.path(LOG), 0));
   }
 
   /** Closes all connections. The files stay. Safe to repeat. */

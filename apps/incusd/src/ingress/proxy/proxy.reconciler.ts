@@ -26,6 +26,7 @@ import { ProxyReporter } from './proxy-reporter.js';
 import type { RouteFacts } from './route-table.js';
 
 const ROUND_MS = 1_000;
+const ROUNDS_PER_LOG_CHECK = 30;
 const RETRY_MS = 2_000;
 /** A planned stop waits this long for open requests. */
 const DRAIN_MS = 3_000;
@@ -47,6 +48,7 @@ export class ProxyReconciler {
     (err) => this.retry(err),
   );
   private readonly reporter: ProxyReporter;
+  private roundCount = 0;
   private membersUp = '';
   private absentAddresses = '';
   private failure = '';
@@ -140,13 +142,14 @@ export class ProxyReconciler {
     this.passes.after(RETRY_MS);
   }
 
-  private round(): void {
+  private async round(): Promise<void> {
     const membersUp = String(this.peers.others().map((node) => this.peers.isHostUp(node)));
     if (membersUp !== this.membersUp) void this.passes.now();
     this.membersUp = membersUp;
     if (this.table.isOutdated || this.own.driver?.isSaveDue) void this.passes.now();
     const settings = this.settings();
     if (settings !== undefined && this.own.cachedAbsentAddresses(settings) !== this.absentAddresses) void this.passes.now();
+    if (++this.roundCount % ROUNDS_PER_LOG_CHECK === 0) await this.own.driver?.haproxy.boundLog();
   }
 
   private async updateTable(): Promise<void> {

@@ -36,7 +36,7 @@ const DNS_PATIENCE_MS = 500;
 const WORST_FIRST: readonly RouteStatus[] = ['failed', 'warning', 'pending'];
 const FRESHNESS = {
   ofList: { ageMs: 10_000, patienceMs: 1_000 },
-  ofOne: { ageMs: 500, patienceMs: ANSWER_MS },
+  ofOne: { ageMs: 0, patienceMs: ANSWER_MS },
   ofHealth: { ageMs: 30_000, patienceMs: 1_000 },
 } as const satisfies Readonly<Record<string, Freshness>>;
 /** Health reports so many hosts whose requests fail. */
