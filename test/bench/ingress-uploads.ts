@@ -13,7 +13,20 @@ export async function uploads(address: string, host: string, file: string, round
   writeFileSync(file, Buffer.alloc(BYTES));
   const link = await farLink(NEAR, address);
   const speedBy = async (version: string): Promise<number> => {
-    const args = ['-fksS', '--noproxy', '*', '--connect-to', `::${NEAR}:`, '-H', 'Expect:', '-w', '\\n%{speed_upload}', version, '-T', file];
+    const args = [
+      '-fksS',
+      '--noproxy',
+      '*',
+      '--connect-to',
+      `::${NEAR}:`,
+      '-H',
+      'Expect:',
+      '-w',
+      '\\n%{speed_upload}',
+      version,
+      '-T',
+      file,
+    ];
     return Number((await promisify(execFile)('curl', [...args, `https://${host}/file`])).stdout.split('\n').at(-1));
   };
   const speeds = { one: [] as number[], two: [] as number[] };

@@ -64,7 +64,8 @@ try {
 }
 if (process.argv.length === 2) {
   const about = 'Written by `npm run bench:ingress`. Two servers, a witness, the clients and the backends share one host.';
-  const baseline = 'The HAProxy that is configured by hand has as many routes, and the same forwarding headers and buffer size, and no log. The distance of the upload is a relay that delays bytes, with a window of 4 MiB.';
+  const baseline =
+    'The HAProxy that is configured by hand has as many routes, and the same forwarding headers and buffer size, and no log. The distance of the upload is a relay that delays bytes, with a window of 4 MiB.';
   writeResult('ingress', `## Routes\n\n${about} ${baseline} ${conditions()}\n\n${lines.join('\n')}`);
 }
 
@@ -93,7 +94,11 @@ async function measurePassingStage(): Promise<void> {
   await site.incus('move web --target m1 --stateless');
   await site.incus('route add web passed.lan:81 --passthrough --no-wait');
   const { ours, hand } = await throughput(site, 'web', routes, rounds);
-  row('Requests a second while a different route passes TLS through', `${count(ours)} beside ${count(hand)}: ${(ours / hand).toFixed(2)}×`, '');
+  row(
+    'Requests a second while a different route passes TLS through',
+    `${count(ours)} beside ${count(hand)}: ${(ours / hand).toFixed(2)}×`,
+    '',
+  );
 }
 
 /** From the start of the command, with a new certificate of the cluster's CA. */

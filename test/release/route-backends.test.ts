@@ -16,7 +16,7 @@ import type { Target } from '@incus/drivers/haproxy/ingress/route-maps.js';
 import { tryRoute } from '@incus/drivers/haproxy/ingress/route-trial.js';
 import { browserPath } from '../fixtures/console/browser.js';
 import { farLink } from '../fixtures/far-link.js';
-import { type BedRoute, ProxyBed, SITE_KEYS, TRIAL_SECRET } from '../fixtures/proxy-bed.js';
+import { type BedRoute, ProxyBed, SITE_KEYS } from '../fixtures/proxy-bed.js';
 import { until } from '../fixtures/until.js';
 import { startWebServers, WEB_ADDRESS, WEB_KEYS, WEB_PORTS } from '../fixtures/web-servers.js';
 
@@ -90,7 +90,12 @@ test('idle connections from all addresses of one network leave room for other vi
   const hold = (localAddress: string): Promise<boolean> =>
     new Promise((resolve) => {
       const socket = connect({ host: home.address, port: 80, localAddress });
-      held.push(socket.on('data', () => resolve(true)).on('error', () => resolve(false)).on('close', () => resolve(false)));
+      held.push(
+        socket
+          .on('data', () => resolve(true))
+          .on('error', () => resolve(false))
+          .on('close', () => resolve(false)),
+      );
       socket.write('GET / HTTP/1.1\r\nHost: app.site.test\r\n\r\n');
     });
   try {
@@ -134,7 +139,7 @@ describe.each([
   });
 
   test.each(['nginx', 'apache'])('a trial notices that %s wants TLS', async (name) => {
-    const entrance = { address: bed.address, port: 443, secret: TRIAL_SECRET, needsProxyLine: false };
+    const entrance = bed.entranceFor(`wrong-${name}.site.test`);
     const result = await tryRoute(entrance, { host: `wrong-${name}.site.test`, path: '/', isPassthrough: false });
     expect(result).toEqual({ outcome: 'needs-tls', status: 400 });
   });

@@ -11,7 +11,7 @@ import { connect as connectTls } from 'node:tls';
 import { afterAll, describe, expect, test } from '@jest/globals';
 import type { Target } from '@incus/drivers/haproxy/ingress/route-maps.js';
 import { tryRoute } from '@incus/drivers/haproxy/ingress/route-trial.js';
-import { type BedRoute, bedRouteId, keyPairFor, ProxyBed, TRIAL_SECRET } from '../fixtures/proxy-bed.js';
+import { type BedRoute, bedRouteId, keyPairFor, ProxyBed } from '../fixtures/proxy-bed.js';
 import { until } from '../fixtures/until.js';
 
 const [home, other] = [new ProxyBed('127.0.74.1'), new ProxyBed('127.0.74.2')];
@@ -87,6 +87,8 @@ describe.each([
     ]);
     await serve({ name: '*.site.test' }, { name: `${HOST}/admin`, users: [ANN] });
     expect([await statusOf('/%61dmin'), await statusOf('/other'), await statusOf('/admin', AS_ANN)]).toEqual([400, 200, 200]);
+    await serve({ name: '*.site.test', users: [ANN] }, { name: '*.site.test/api' }, { visitors: ['127.0.0.0/8'] });
+    expect(await statusOf('/')).toBe(200);
   });
 
   test('a redirect keeps the rest of the path and the query, and has the headers of its route', async () => {
@@ -170,16 +172,14 @@ describe.each([
     expect(held.writableEnded).toBe(false);
   });
 
-  test('a trial passes every lock, is not counted, and tells what is wrong', async () => {
+  test('a trial passes the locks of its own route, is not counted, and tells what is wrong', async () => {
     await serve({ name: 't.site.test', users: [ANN], visitors: ['192.0.2.1'] }, { name: 'closed.site.test', targets: [TLS_APP] });
-    const entrance = { address: bed.address, port: 443, secret: TRIAL_SECRET, needsProxyLine: false };
-    const tried = (host: string, path: string, secret = TRIAL_SECRET) =>
-      tryRoute({ ...entrance, secret }, { host, path, isPassthrough: false });
+    const tried = (host: string, path: string, tokenOf = host) => tryRoute(bed.entranceFor(tokenOf), { host, path, isPassthrough: false });
     expect(await tried('t.site.test', '/')).toEqual({ outcome: 'answered', status: 200 });
     expect(await tried('t.site.test', '/broken')).toEqual({ outcome: 'answered', status: 502 });
     expect(await tried('unknown.site.test', '/')).toEqual({ outcome: 'closed', status: 0 });
     expect(await bed.proxy.requestsOf(bedRouteId('t.site.test'), 10)).toEqual([]);
-    expect(await tried('t.site.test', '/', 'trial.guessed')).toEqual({ outcome: 'answered', status: 403 });
+    expect(await tried('t.site.test', '/', 'closed.site.test')).toEqual({ outcome: 'answered', status: 403 });
   });
 
   test('the log has the requests of one route, without queries, on the member of the visitor', async () => {
@@ -217,6 +217,35 @@ test('a client that leaves while it waits frees its place, and the messages that
   appendFileSync(join(haproxy.directory, 'haproxy.log'), Buffer.alloc(2e6));
   await haproxy.boundLog();
   expect(await haproxy.read('haproxy.log')).toBe('');
+});
+
+test('options that are too long for HAProxy close their own route, and harm no other', async () => {
+  await serve({ name: 'long.site.test', users: Array.from({ length: 600 }, () => ANN) }, { users: [ANN] });
+  expect([(await home.visit('https://long.site.test/', AS_ANN)).status, (await home.visit(`https://${HOST}/`)).status]).toEqual([503, 401]);
+});
+
+test('the name in a handshake cannot add a line to the log of a different route', async () => {
+  await serve({ name: '*.site.test' });
+  const id = bedRouteId('victim');
+  const servername = `x\n${id}/- 1800000000000 a b 200 1 1 -- y.site.test`;
+  await home.visit(`https://${HOST}/forged`, { servername, headers: WEBSOCKET });
+  await until(async () => (await home.proxy.requestsOf(bedRouteId('*.site.test'), 1))[0]?.path === '/forged', 2_000, 'the log');
+  expect(await home.proxy.requestsOf(id, 5)).toEqual([]);
+});
+
+test('a worker of an earlier release, which ignores locks, gets no target for a locked route', async () => {
+  await serve({}, { name: 'open.site.test' });
+  const { haproxy } = home.proxy;
+  const earlier = (await haproxy.read('loaded.cfg'))!.replaceAll('sources', 'former').replace(/.*set-var\(txn\.answer\).*\n/g, '');
+  await haproxy.write([['haproxy.cfg', earlier]]);
+  await haproxy.load();
+  await serve({ users: [ANN] }, { name: 'lan.site.test', visitors: 'private' }, { name: 'open.site.test' });
+  const visits = [HOST, 'lan.site.test'].map((host) => home.visit(`https://${host}/`));
+  const waits = async (name: string): Promise<boolean> => (await home.proxy.counters()).get(bedRouteId(name))?.['conn_cur'] === 1;
+  await until(async () => (await waits(HOST)) && waits('lan.site.test'), 2_000, 'both requests to wait');
+  expect((await home.visit('https://open.site.test/')).status).toBe(200);
+  await haproxy.stop();
+  expect((await Promise.all(visits)).map(({ status }) => status)).toEqual([0, 0]);
 });
 
 test('a visitor who guesses passwords is stopped, and others are not', async () => {

@@ -72,10 +72,10 @@ test('a further instance lifts no option of a shared route', () => {
 });
 
 test('a hashed password is valid, fits its password, and is not hashed again', async () => {
-  const hashed = await hashedPasswords('ann:sé:cret \r\nbob:x');
+  const hashed = await hashedPasswords('ann:sé:cret \r\nbob:x', 'a.lan');
   const { digest, salt = '' } = parseHash(routeUsersOf(hashed)[0]?.secret ?? '') ?? {};
   expect(Buffer.from(digest ?? [])).toEqual(createHash('sha256').update('sé:cret ').update(salt).digest());
-  expect([passwordsError(hashed), await hashedPasswords(hashed)]).toEqual([undefined, hashed]);
+  expect([passwordsError(hashed), await hashedPasswords(hashed, 'b.lan')]).toEqual([undefined, hashed]);
 });
 
 const PIECES = ['a', 'X-A', ': ', ':', '.com', '/v1', 'https://', ':80', ...'%\\"#?@ \t\n\r\0ü'.split('')];

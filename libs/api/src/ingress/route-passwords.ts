@@ -1,13 +1,12 @@
 /** The value of the option `password`. The proxy checks it for every request, so its hash is a fast one (decision 139). */
 import { quote } from '../values/go-text.js';
-import type { Check } from '../values/value-checks.js';
+import { byteLength, type Check } from '../values/value-checks.js';
 
 // Node and browsers both have these.
 declare const atob: (base64: string) => string;
 declare const btoa: (bytes: string) => string;
 declare const TextEncoder: new () => { encode(text: string): Uint8Array };
 declare const crypto: {
-  getRandomValues(bytes: Uint8Array): Uint8Array;
   readonly subtle: { digest(algorithm: 'SHA-256', bytes: Uint8Array): Promise<ArrayBuffer> };
 };
 
@@ -53,7 +52,7 @@ export const passwordsError: Check = (value) => {
   const users = routeUsersOf(value);
   if (users.length === 0 || users.length > USERS_MAX) return `A route can have 1 to ${USERS_MAX} users`;
   for (const { name, secret } of users) {
-    if (secret === '' || !/^[^\s\p{Cc}]{1,64}$/u.test(name)) return 'Write USER:PASSWORD, one in each line. A user name has no spaces';
+    if (secret === '' || !/^[^\s\p{Cc}]+$/u.test(name) || byteLength(name) > 64) return 'Write USER:PASSWORD, one in each line. A user name has no spaces, and at most 64 bytes';
     if (secret.length > 200 || /\p{Cc}/u.test(secret)) return `The password of ${quote(name)} is too long, or has a control character`;
     if (OTHER_HASH.test(secret) && parseHash(secret) === undefined)
       return `The password of ${quote(name)} is a hash that routes cannot check, such as those of htpasswd. Give the password itself`;
@@ -61,14 +60,21 @@ export const passwordsError: Check = (value) => {
   return undefined;
 };
 
-/** The same value, in which each password in the clear is replaced by its hash. It must have passed {@link passwordsError}. */
-export async function hashedPasswords(value: string): Promise<string> {
-  const lines = routeUsersOf(value).map(async ({ name, secret }) => `${name}:${parseHash(secret) ? secret : await hashOf(secret)}`);
+/**
+ * The same value, in which each password in the clear is replaced by its hash. It must have passed {@link passwordsError}.
+ * @param route Its name. The salt follows from it, so instances that share a route and a password have the same value.
+ */
+export async function hashedPasswords(value: string, route: string): Promise<string> {
+  const lines = routeUsersOf(value).map(
+    async ({ name, secret }) => `${name}:${parseHash(secret) ? secret : await hashOf(secret, `${route} ${name}`)}`,
+  );
   return (await Promise.all(lines)).join('\n');
 }
 
-async function hashOf(password: string): Promise<string> {
-  const salt = crypto.getRandomValues(new Uint8Array(SALT_BYTES));
-  const digest = await crypto.subtle.digest('SHA-256', Uint8Array.of(...new TextEncoder().encode(password), ...salt));
-  return SCHEME + btoa(String.fromCharCode(...new Uint8Array(digest), ...salt));
+const sha256 = async (text: string, more: Iterable<number> = []): Promise<Uint8Array> =>
+  new Uint8Array(await crypto.subtle.digest('SHA-256', Uint8Array.of(...new TextEncoder().encode(text), ...more)));
+
+async function hashOf(password: string, login: string): Promise<string> {
+  const salt = (await sha256(login)).slice(0, SALT_BYTES);
+  return SCHEME + btoa(String.fromCharCode(...(await sha256(password, salt)), ...salt));
 }

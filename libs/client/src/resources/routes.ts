@@ -46,7 +46,7 @@ export class Routes {
   async add(instance: string, route: string, { options = {}, ...call }: RouteChange = {}): Promise<void> {
     const added = requireRoute(route);
     if (Object.keys(options).length > 0) await this.client.requireExtension(ROUTE_OPTIONS_EXTENSION);
-    const changed = await withHashes(options);
+    const changed = await withHashes(options, routeName(added));
     await this.change(instance, call, (routes) =>
       routes.set(routeName(added), { ...added, options: { ...routes.get(routeName(added))?.options, ...changed } }),
     );
@@ -78,11 +78,11 @@ export class Routes {
   }
 }
 
-async function withHashes(options: RouteOptions): Promise<RouteOptions> {
+async function withHashes(options: RouteOptions, route: string): Promise<RouteOptions> {
   if (!options.password) return options;
   const error = passwordsError(options.password);
   if (error !== undefined) throw new Error(error);
-  return { ...options, password: await hashedPasswords(options.password) };
+  return { ...options, password: await hashedPasswords(options.password, route) };
 }
 
 export function requireRoute(text: string, defaultPort?: DefaultPort): RouteSpec {

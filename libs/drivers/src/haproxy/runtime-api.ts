@@ -13,6 +13,8 @@ export interface RuntimeCommand {
   readonly payload?: string;
   /** The answer of a success. Default: none. */
   readonly expect?: RegExp;
+  /** What an error says instead of the command and of HAProxy's answer, which repeats it. For one that has secrets. */
+  readonly discreetly?: string;
 }
 
 export interface Workers {
@@ -22,8 +24,8 @@ export interface Workers {
   readonly pids: readonly number[];
 }
 
-function textOf({ line, payload }: RuntimeCommand): string {
-  if (/[^ -~]|[;\\]|<</.test(line)) throw new Fault('internal', `Invalid HAProxy command ${JSON.stringify(line)}`);
+function textOf({ line, payload, discreetly = line }: RuntimeCommand): string {
+  if (/[^ -~]|[;\\]|<</.test(line)) throw new Fault('internal', `Invalid HAProxy command ${JSON.stringify(discreetly)}`);
   if (payload === undefined) return line;
   // An empty line would end the payload, and the rest would be commands.
   return [`${line} <<`, ...payload.split(/[\r\n]+/).filter((part) => part.trim() !== ''), ''].join('\n');
@@ -47,6 +49,7 @@ export class RuntimeApi {
   async ask(pid: number, command: RuntimeCommand): Promise<string> {
     const answer = await this.exchange(`@!${pid} ${textOf(command)}`);
     if ((command.expect ?? /^$/).test(answer)) return answer;
+    if (command.discreetly !== undefined) throw new Fault('internal', `HAProxy refused "${command.discreetly}"`);
     throw new Fault('internal', `HAProxy refused "${command.line}": ${answer || 'no answer'}`);
   }
 

@@ -45,7 +45,7 @@ incus route add nas.example.com:5001 --to 192.168.1.10 --backend https
   flags: { ...OPTION_FLAGS, 'no-wait': boolFlag('Do not wait until the route is in effect') },
   async run({ cli, args, flags, given }) {
     const { client, routes, instance, text } = await ownerAndRoute(cli, args);
-    const { config = {} } = instance === '' ? await client.server() : await new Instances(client).get(instance);
+    const { config } = instance === '' ? await client.server() : await new Instances(client).get(instance);
     const options = await optionsIn(flags, given);
     const wanted = requireRoute(text, (typed) => defaultPort(config, { ...typed, options }));
     const isOfServer = options.to || options.redirect || routesOf(config).some((one) => routeName(one) === routeName(wanted));

@@ -40,7 +40,7 @@ export const isPassedThrough = (ofHost: readonly RouteClaim[]): boolean =>
   ofHost.every(({ host, path, options }) => host === DEFAULT_HOST || (path === '/' && !options.password && !options.redirect));
 
 export function visitorsOf(host: string, { allow }: RouteOptions, { privateDomains }: RoutePolicy): Handling['visitors'] {
-  const items = listItemsOf(allow);
+  const items = [...new Set(listItemsOf(allow))];
   if (items.includes('any')) return 'any';
   if (items.join() === 'private') return 'private';
   if (items.length > 0) return items.flatMap((item) => (item === 'private' ? PRIVATE_SUBNETS : item));

@@ -2,6 +2,7 @@ import { hash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
+import { routeName } from '@incus/api/ingress/route-config.js';
 import { invariant } from '@incus/base/invariant.js';
 import { readCertificatePem, type RouteCertificateRecord } from '@incus/db/repositories/ingress/route-certificates.repository.js';
 import { type RouteClaim, SERVER_ID } from '@incus/db/repositories/ingress/routes.repository.js';
@@ -74,6 +75,10 @@ export class HostTable {
       ...ofServer.flatMap((claim) => serverTarget(claim, this.surroundings?.console) ?? []),
       ...this.backends.guarded.filter(isOnHostNetwork),
     ];
+  }
+
+  idOf(route: Pick<RouteClaim, 'host' | 'path'>): string | undefined {
+    return this.entries.get(route.host)?.routes.find(({ name }) => name === routeName(route))?.id;
   }
 
   /** One call at a time. @param onChange Is called when a further update is needed, until {@link clear}. */

@@ -4,11 +4,12 @@ import { listProxies } from '@incus/db/repositories/ingress/proxies.repository.j
 import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { LoggedRequest } from '@incus/drivers/haproxy/ingress/request-log.js';
-import { type Entrance, loopbackFor, type TrialResult, type TriedRoute, tryRoute } from '@incus/drivers/haproxy/ingress/route-trial.js';
+import { type Entrance, loopbackFor, type TrialResult, trialToken, type TriedRoute, tryRoute } from '@incus/drivers/haproxy/ingress/route-trial.js';
 import { absentAddresses } from '@incus/drivers/host/network/host-addresses.js';
 import { contains, parseCidr, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { StoreOf } from '../../core/store.port.js';
+import { HostTable } from './host-table.js';
 import { OwnProxy } from './own-proxy.js';
 import { ProxyReconciler } from './proxy.reconciler.js';
 
@@ -29,6 +30,7 @@ export class OwnEntrance {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(OwnProxy) private readonly own: OwnProxy,
     @Inject(ProxyReconciler) private readonly proxy: ProxyReconciler,
+    @Inject(HostTable) private readonly table: HostTable,
   ) {}
 
   /** False on fake drivers. */
@@ -41,16 +43,16 @@ export class OwnEntrance {
     await this.store.caughtUp(CATCH_UP_MS);
     await this.proxy.follow();
     const entrance = this.entrance();
-    return Promise.all(
-      routes.map(async (route) => (entrance === undefined ? { outcome: 'untried', status: 0 } : tryRoute(entrance, route))),
-    );
+    if (entrance === undefined) return routes.map(() => ({ outcome: 'untried', status: 0 }));
+    const tokenOf = (route: TriedRoute): string => trialToken(this.own.trialSecret, this.table.idOf(route) ?? '');
+    return Promise.all(routes.map((route) => tryRoute({ ...entrance, token: tokenOf(route) }, route)));
   }
 
   async requestsOf(id: string, limit: number): Promise<LoggedRequest[]> {
     return (await this.own.driver?.requestsOf(id, limit)) ?? [];
   }
 
-  private entrance(): Entrance | undefined {
+  private entrance(): Omit<Entrance, 'token'> | undefined {
     const secure = this.proxy.listeners.filter(({ role }) => role === 'https');
     const absent = absentAddresses(secure.map(({ address }) => address));
     const listener = secure.find(({ address }) => !absent.includes(address));
@@ -61,7 +63,6 @@ export class OwnEntrance {
     return {
       address: isEveryAddress(listener.address) ? source : listener.address,
       port: listener.port,
-      secret: this.own.trialSecret,
       needsProxyLine: proxyProtocol && isAmong(source, trustedProxies) && !isOfMember,
     };
   }

@@ -34,8 +34,8 @@ export class OwnProxy {
   reconcile = (): Promise<void> => Promise.resolve();
   readonly guard: BackendGuard;
   readonly workerGuard = new WorkerGuard();
-  /** With it, a request of this daemon passes the lists and passwords of routes. */
-  readonly trialSecret = `trial.${randomUUID()}`;
+  /** The tokens of trials are made from it. */
+  readonly trialSecret = randomUUID();
   private pair: KeyPair | undefined;
   private resolved = { name: '', address: '' };
   private lastLookup = { wanted: '', absent: '', atMs: 0 };

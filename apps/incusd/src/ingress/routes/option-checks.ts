@@ -26,10 +26,10 @@ export function shownOptions(sharers: readonly RouteClaim[], ofHost: readonly Ro
 /** @returns A warning if an instance does not get what its own options say. It names no instance, because the caller may not see all. */
 export function optionsProblem(sharers: readonly RouteClaim[], ofHost: readonly RouteClaim[]): RouteCheck | undefined {
   if (sharers.some(isPassthrough) && !isPassedThrough(ofHost)) {
-    const message = 'TLS is not passed through, because a different instance has a path, a password or a redirect on this host';
+    const message = 'TLS is not passed through, because this host also has a route with a path, a password or a redirect';
     return { status: 'warning', message, x_actions: [{ label: 'Remove that route, or use a different host' }] };
   }
-  const all = sharers.map((one) => withoutSecrets(mergedOptions([one])));
+  const all = sharers.map((one) => mergedOptions([one]));
   const differs = (name: RouteOptionName): boolean => name !== 'shared' && all.some((one) => one[name] !== all[0]?.[name]);
   const names = givenOptions(mergedOptions(sharers)).filter(differs);
   if (names.length === 0) return undefined;

@@ -38,7 +38,7 @@ async function userWith(name: string, role: object) {
   await slice.ok('POST', '/1.0/x-auth/groups', { name, roles: [role] });
   const { token } = await slice.ok<{ token: string }>('POST', '/1.0/x-auth/tokens', { name, groups: [name] });
   const client = await slice.client(name);
-  return (method: string, url: string, body?: object) => slice.askTls(client, method, url, body, { authorization: `Bearer ${token}` });
+  return (method: Parameters<typeof slice.askTls>[1], url: string, body?: object) => slice.askTls(client, method, url, body, { authorization: `Bearer ${token}` });
 }
 
 test('a viewer sees who may log in and the log, but no password', async () => {
@@ -48,7 +48,7 @@ test('a viewer sees who may log in and the log, but no password', async () => {
   expect(seen.map(({ error }) => error)).toEqual(['', '', '', '']);
   expect(seen[0]?.metadata).toMatchObject([{ options: { password: 'ann', allow: '127.0.0.0/8,::1/128' } }]);
   expect(JSON.stringify(seen)).not.toContain('hunter2');
-  expect((await away.ask('GET', `x-route-log?route=${SHOP}`)).error).toContain('not found');
+  expect((await world.slice.ask('GET', `/1.0/x-route-log?route=${SHOP}&project=${away.name}`)).error).toContain('not found');
 });
 
 test('a wrong option is refused, in an instance and in a profile', async () => {
@@ -112,6 +112,14 @@ test('a restore lifts no lock, and a route that returns has its own', async () =
   expect(await set(home, 'web', { ...LOCKED, ...Object.fromEntries(Object.keys(old).map((key) => [key, ''])) })).toBe('');
   await home.must('PUT', 'instances/web', { restore: 's' });
   expect(await keysOf(home, 'web')).toEqual({ ...LOCKED, [KEY]: `${SHOP},old.localhost`, ...old });
+});
+
+test('options of two times that do not fit together block no restore', async () => {
+  expect(await set(home, 'web', { [PASSWORD]: '', [`${KEY}.${SHOP}.passthrough`]: 'true' })).toBe('');
+  await home.must('POST', 'instances/web/snapshots', { name: 's' });
+  expect(await set(home, 'web', { ...LOCKED, [KEY]: `${SHOP},${SHOP}/api`, [`${KEY}.${SHOP}.passthrough`]: '' })).toBe('');
+  await home.must('PUT', 'instances/web', { restore: 's' });
+  expect((await home.get<Route[]>('x-routes'))[0]?.options).toEqual({ allow: '127.0.0.0/8,::1/128', password: 'ann' });
 });
 
 test('a refresh leaves the options of its target alone, also where both have the same route', async () => {

@@ -76,7 +76,9 @@ export class RouteTrials {
   async refresh(routes: readonly Route[], { ageMs, patienceMs }: Freshness): Promise<void> {
     if (!this.entrance.isReal) return;
     const worthy = routes.filter(isWorthTrying).map((route) => ({ route, trial: this.trialOf(route) }));
-    const due = worthy
+    // Only so many results are kept, so a longer list would always begin with the same routes.
+    const first = worthy.length > KEPT_MAX ? Math.floor(Math.random() * worthy.length) : 0;
+    const due = [...worthy.slice(first), ...worthy.slice(0, first)]
       .filter(({ trial }) => trial === undefined || (trial.running === undefined && trial.endedMs + ageMs <= performance.now()))
       .sort((a, b) => (a.trial?.endedMs ?? 0) - (b.trial?.endedMs ?? 0))
       .slice(0, this.batchSize);

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import { Inject, Injectable } from '@nestjs/common';
+import { ROUTES_KEY, withRoutes } from '@incus/api/ingress/route-config.js';
 import { invalid, notFound } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
@@ -111,7 +112,9 @@ export class RestorePlanner {
         );
     this.store.readNow((view) => demandReferences(view, caller, instance.project, restored, instance));
     const policy = policyOutcome(instance, config, restored, rewind);
-    const stored = { ...instance.expandedConfig, ...withPresentPolicy(instance, snapshot.config, rewind) };
+    const known = { ...instance.expandedConfig, ...withPresentPolicy(instance, snapshot.config, rewind) };
+    // Routes of two times may not fit together. The status says that, and it blocks no data.
+    const stored = { ...withRoutes(known, []), ...Object.fromEntries(Object.entries(restored.config).filter(([key]) => key.startsWith(ROUTES_KEY))) };
     const origin = {
       before: instance,
       stored,

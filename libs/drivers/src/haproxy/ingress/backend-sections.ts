@@ -36,6 +36,7 @@ const connect = (...more: string[]): string[] => [
 ];
 
 const PLAIN_SERVER = 'server target 0.0.0.0:0';
+const H2C_SERVER = 'server h2c 0.0.0.0:0 proto h2';
 
 /** Devices and applications mostly have certificates that they have signed themselves. */
 const UNVERIFIED = 'ssl verify none sni var(txn.host)';
@@ -45,7 +46,7 @@ const BY_PROTOCOL = [
   'use-server target if TRUE',
   PLAIN_SERVER,
   `server https 0.0.0.0:0 ${UNVERIFIED} alpn http/1.1`,
-  'server h2c 0.0.0.0:0 proto h2 ws h1',
+  ...['.if version_atleast(2.5)', `${H2C_SERVER} ws h1`, '.else', H2C_SERVER, '.endif'],
   `server h2 0.0.0.0:0 ${UNVERIFIED} alpn h2,http/1.1`,
 ];
 

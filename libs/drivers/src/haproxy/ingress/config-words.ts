@@ -18,7 +18,7 @@ export const PASSED_NAME = '_passed';
 
 /** Marks each pass through a further proxy, or through this one again. */
 export const HOP_HEADER = 'x-forwarded-relay';
-/** A request of the check `request` has the daemon's secret in it, and from the first proxy on only a mark. */
+/** A request of the check `request` has the token of its route in it, and from the first proxy on only a mark. */
 export const TRIAL_HEADER = 'x-forwarded-trial';
 
 export const CONNECTIONS_MAX = 20_000;

@@ -1,5 +1,5 @@
 /** The Lua actions of the proxy. A request without options runs one only while it has no target. `route-maps.ts` has the formats. */
-import { FLAGS, LOGGED_MAX, PRIVATE_SUBNETS, ROUTES_MAP, TARGETS_MAP } from './config-words.js';
+import { FLAGS, LOGGED_MAX, PRIVATE_SUBNETS, ROUTES_MAP, SHARE_OF_PROJECT, TARGETS_MAP } from './config-words.js';
 import { rangesText } from './route-handling.js';
 
 /** Of one visitor for one route, in a minute. */
@@ -21,8 +21,12 @@ local function options_of(id)
   if prefix then return { prefix = unhex(prefix), redirect = unhex(redirect), ranges = ranges, users = users, headers = headers } end
 end
 
+local function address_of(txn)
+  return ((txn:get_var("txn.address") or ""):gsub("^00000000000000000000FFFF", ""))
+end
+
 local function is_within(txn, ranges)
-  local address = (txn:get_var("txn.address") or ""):gsub("^00000000000000000000FFFF", "")
+  local address = address_of(txn)
   for low, high in ranges:gmatch("(%x+)-(%x+)") do
     if #low == #address and low <= address and address <= high then return true end
   end
@@ -80,7 +84,8 @@ end)
 const ADMIT = String.raw`local function is_ambiguous(txn, id)
   local host = txn:get_var("txn.host")
   local names = {}
-  for _, name in ipairs({ host, wildcard_of(host) }) do
+  local has_own_route = routes:lookup(host .. txn:get_var("txn.path") .. "/")
+  for _, name in ipairs(has_own_route and { host } or { host, wildcard_of(host) }) do
     if targets:lookup("host." .. name) == "locked" then names[#names + 1] = name end
   end
   if #names == 0 then return false end
@@ -111,7 +116,7 @@ local function refusal_of(txn, id, options)
   if options.users == "" then return end
   if not txn.f:req_fhdr("authorization") then return "login" end
   -- An IPv6 visitor has a whole subnet.
-  local visitor = id .. (txn:get_var("txn.address") or ""):sub(1, 16)
+  local visitor = id .. address_of(txn):sub(1, 16)
   if counted(visitor, 0) >= ${WRONG_PASSWORDS_MAX} then return "guessing" end
   if has_password(txn, options.users) then return end
   counted(visitor, 1)
@@ -176,7 +181,7 @@ core.register_action("change-response", { "http-res" }, function(txn)
 end)
 `;
 
-/** A name without a route of its own, or of its wildcard, has the default route. */
+/** A name without a route of its own, or of its wildcard, has the default route. A project can begin only so many waits in a minute. */
 const PASS = String.raw`local function route_of_name(host)
   for _, name in ipairs({ host, wildcard_of(host) }) do
     local route = routes:lookup(name .. "/")
@@ -194,14 +199,16 @@ end
 
 core.register_action("pass", { "tcp-req" }, function(txn)
   local host = (txn:get_var("txn.host") or ""):match("^[%w_.-]+$") or "*"
-  local id, flags = (route_of_name(host) or ""):match("^(%x+)|%d+|%d+|%d+|%d+|([^|]*)|")
+  local id, all, own, project, flags = (route_of_name(host) or ""):match("^(%x+)|(%d+)|(%d+)|%d+|(%d+)|([^|]*)|")
   if not id or not flags:find("${FLAGS.passthrough}") then return end
   local is_relayed = txn:get_var("sess.member") ~= nil
   txn:set_var("txn.flags", flags)
   txn:set_var("txn.id", id)
   txn:set_var("txn.name", host)
   if not is_relayed and counted(id, 1) <= ${6 * LOGGED_MAX} then txn:set_loglevel(core.notice) end
-  if may_pass(txn, id, flags) then await_target(txn, function() return route_of_name(host) end, is_relayed, "") end
+  if not may_pass(txn, id, flags) then return end
+  if (is_relayed and own or all) == "0" and counted("waits " .. project, 1) > ${SHARE_OF_PROJECT} then return end
+  await_target(txn, function() return route_of_name(host) end, is_relayed, "")
 end)
 `;
 

@@ -25,7 +25,7 @@ function problemOf([who, phase]: string, method: string): string {
 
 /** @param id Of the route. @returns In the order of their ends. */
 export function requestsIn(ring: string, id: string, limit: number): LoggedRequest[] {
-  const lines = ring.match(new RegExp(`^(?:${id}/|-/${id} ).*`, 'gm')) ?? [];
+  const lines = ring.match(new RegExp(String.raw`^(?:${id}/\S+|-/${id}) \d{13} \S+ \S+ -?\d+ \d+ -?\d+ .*`, 'gm')) ?? [];
   return lines.slice(-limit).map((line) => {
     const [, endMs, client = '', host = '', status, bytes, duration, ending = '', method = '', path = ''] = line.split(' ');
     const duration_ms = Math.max(Number(duration), 0);

@@ -46,7 +46,8 @@ const sessionRules = ({ settings }: ProxyShape): string[] => [
   'tcp-request session set-var(sess.client) src,lower',
   'tcp-request session set-var(sess.private) int(1) if near',
   ...(settings.proxyProtocol ? [] : ['tcp-request session set-var(sess.front) int(1) if trusted !relayed']),
-  'tcp-request session set-var(sess.name) ssl_fc_sni,lower,rtrim(.) unless relayed || fronted',
+  // A wildcard accepts any bytes in a name, and the log has it.
+  "tcp-request session set-var(sess.name) ssl_fc_sni,lower,rtrim(.) unless relayed || fronted || { ssl_fc_sni -m reg '[^-_.a-zA-Z0-9]' }",
 ];
 
 /** The usual request needs one lookup. The other rules would give it the same target, for more CPU time. */
@@ -127,7 +128,10 @@ const connectionFits = (settings: ProxyShape['settings']): string[] => [
 
 const HEADERS = [
   'acl trial var(txn.trial) -m found',
-  `http-request set-var(txn.trial) int(1) if { req.fhdr(${TRIAL_HEADER}),map(${TARGETS_MAP}) -m str trial } || relayed { req.fhdr(${TRIAL_HEADER}) -m found }`,
+  'http-request set-var(txn.id) var(txn.route),field(1,|)',
+  `http-request set-var(txn.token) req.fhdr(${TRIAL_HEADER})`,
+  'acl has_token var(txn.token) -m found',
+  `http-request set-var(txn.trial) int(1) if has_token relayed || has_token { str(trial),map(${TARGETS_MAP}),concat(,txn.id),sha2,hex,strcmp(txn.token) -m int 0 }`,
   // A trial names the port, so that it misses the shortcut.
   'http-request set-header host %[var(txn.host)] if trial',
   ...forwarding('txn.client', '%[var(txn.scheme)]').map((rule) => `${rule} unless relayed`),
@@ -135,7 +139,6 @@ const HEADERS = [
   `http-request add-header ${HOP_HEADER} 1 if relayed`,
   // After such an upgrade the tunnel would carry further requests, which no rule sees.
   'http-request del-header upgrade if upgrade { req.fhdr(upgrade) -i -m reg (^|[^a-z])(h2|http/|tls/) }',
-  'http-request set-var(txn.id) var(txn.route),field(1,|)',
   'http-request set-var(txn.counted) var(txn.id)',
   'http-request set-var(txn.counted) str(-) if relayed || trial',
 ];

@@ -10,7 +10,7 @@
  * | targets | `options.ID` | path, redirect, allowed ranges, users, headers |
  * | targets | `host.HOST`, if a route of it has a path | `locked` if one of its routes refuses some visitors, else `open` |
  * | targets | `account`, `order.HOST` | the thumbprint of the ACME account; that the cluster answers the challenges of the host |
- * | targets | the secret of trials | `trial` |
+ * | targets | `trial` | the secret from which the tokens of trials are made |
  * | direct | a host with one route, one local target and no options | address, port, `instance`, ID, project, `any` or `private` |
  */
 import type { RuntimeCommand } from '../runtime-api.js';
@@ -50,8 +50,9 @@ export interface CommonEntries {
 type Entries = ReadonlyMap<string, string>;
 export type RouteMaps = Readonly<Record<typeof ROUTES_MAP | typeof TARGETS_MAP | typeof DIRECT_MAP, Entries>>;
 
-/** HAProxy's buffer has at least 32 kB. The longest entry has about 16 kB, and is sent alone. */
+/** HAProxy's buffer has at least 32 kB. The longest valid options have about 17 kB, and are sent alone. */
 const BYTES_PER_COMMAND = 12_000;
+const ENTRY_BYTES_MAX = 24_000;
 
 export const targetText = ({ address, port, kind }: Target): string => `${address}|${port}|${kind}`;
 
@@ -62,7 +63,7 @@ export function routeMaps(all: readonly ProxiedRoute[], { thumbprint, ordered = 
   const routes = new Map<string, string>();
   const places = new Map<string, string>(ordered.map((host) => [`order.${host}`, 'own']));
   if (thumbprint) places.set('account', thumbprint);
-  if (trialSecret) places.set(trialSecret, 'trial');
+  if (trialSecret) places.set('trial', trialSecret);
   const direct = new Map<string, string>();
   const divided = new Set(all.filter(({ name }) => name.includes('/')).map(hostOf));
   const locked = new Set(all.filter((route) => divided.has(hostOf(route)) && isLocked(route.handling ?? PLAIN_HANDLING)).map(hostOf));
@@ -78,8 +79,10 @@ export function routeMaps(all: readonly ProxiedRoute[], { thumbprint, ordered = 
     const lockKey = `^${name.toLowerCase()}/`;
     if (locked.has(host) && !routes.get(lockKey)?.endsWith('locked'))
       routes.set(lockKey, `${id}|${isLocked(handling) ? 'locked' : 'open'}`);
-    if (flags.includes(FLAGS.scripted) || flags.includes(FLAGS.changesResponse))
-      places.set(`options.${id}`, optionsText(handling, name.slice(host.length)));
+    const hasScript = flags.includes(FLAGS.scripted) || flags.includes(FLAGS.changesResponse);
+    const options = hasScript ? optionsText(handling, name.slice(host.length)) : '';
+    // HAProxy would refuse the entry, and all changes after it. Without it, only this route answers 503.
+    if (hasScript && options.length <= ENTRY_BYTES_MAX) places.set(`options.${id}`, options);
     for (const [index, target] of targets.entries()) places.set(`${index}.any.${id}`, targetText(target));
     for (const [index, target] of own.entries()) places.set(`${index}.own.${id}`, targetText(target));
     if (lastResort !== undefined) places.set(`last.${id}`, targetText(lastResort));
@@ -89,6 +92,18 @@ export function routeMaps(all: readonly ProxiedRoute[], { thumbprint, ordered = 
     if (isPlain && own[0] !== undefined) direct.set(name, [targetText(own[0]), id, projectId, handling.visitors].join('|'));
   }
   return { [ROUTES_MAP]: routes, [TARGETS_MAP]: places, [DIRECT_MAP]: direct };
+}
+
+/** A worker of release 0.4.0 ignores flags, and may keep a connection for a day. So it gets no target for a route with a lock. */
+export function forEarlierWorker(maps: RouteMaps): RouteMaps {
+  const routes = [...maps[ROUTES_MAP].values()].map((value) => value.split('|'));
+  const hasLock = (flags = ''): boolean => [FLAGS.scripted, FLAGS.privateVisitors, FLAGS.passthrough].some((flag) => flags.includes(flag));
+  const locked = new Set(routes.flatMap((fields) => (hasLock(fields[5]) ? fields[0] : [])));
+  return {
+    ...maps,
+    [TARGETS_MAP]: new Map([...maps[TARGETS_MAP]].filter(([key]) => !locked.has(key.split('.').at(-1)))),
+    [DIRECT_MAP]: new Map([...maps[DIRECT_MAP]].filter(([, value]) => !locked.has(value.split('|')[3]))),
+  };
 }
 
 export const mapText = (entries: Iterable<readonly [string, string]>): string =>
@@ -112,9 +127,9 @@ export function mapChanges(before: RouteMaps, after: RouteMaps): RuntimeCommand[
     const added: [string, string][] = [];
     for (const [key, value] of after[map]) {
       if (!before[map].has(key)) added.push([key, value]);
-      else if (before[map].get(key) !== value) commands.push({ line: `set map ${map} ${key} ${value}` });
+      else if (before[map].get(key) !== value) commands.push({ line: `set map ${map} ${key} ${value}`, discreetly: `set map ${map}` });
     }
-    for (const payload of payloadsOf(added)) commands.push({ line: `add map ${map}`, payload });
+    for (const payload of payloadsOf(added)) commands.push({ line: `add map ${map}`, payload, discreetly: `add map ${map}` });
   }
   for (const map of [DIRECT_MAP, ROUTES_MAP, TARGETS_MAP] as const)
     for (const key of before[map].keys()) if (!after[map].has(key)) commands.push({ line: `del map ${map} ${key}` });

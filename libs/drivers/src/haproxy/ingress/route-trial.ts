@@ -1,4 +1,5 @@
 /** Sends a real request to this member's proxy, as a visitor would. */
+import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:http';
@@ -28,10 +29,13 @@ export interface TrialResult {
 }
 
 export interface Entrance extends Socket {
-  /** Lets the request pass the lists and passwords of routes. */
-  readonly secret: string;
+  /** Lets the request pass the list and password of its route. See {@link trialToken}. */
+  readonly token: string;
   readonly needsProxyLine: boolean;
 }
+
+/** It fits only one route, because a backend that ends TLS itself can get to see it. */
+export const trialToken = (secret: string, routeId: string): string => hash('sha256', secret + routeId).toUpperCase();
 
 export const loopbackFor = (address: string): string => (address.includes(':') ? '::1' : '127.0.0.1');
 
@@ -62,7 +66,7 @@ async function handshake(socket: Connection, servername: string, needsProxyLine:
 }
 
 async function ask(socket: TLSSocket, host: string, path: string, entrance: Entrance, signal: AbortSignal): Promise<TrialResult> {
-  const headers = { host: `${host}:${entrance.port}`, accept: '*/*', 'user-agent': 'incus-route-check', [TRIAL_HEADER]: entrance.secret };
+  const headers = { host: `${host}:${entrance.port}`, accept: '*/*', 'user-agent': 'incus-route-check', [TRIAL_HEADER]: entrance.token };
   const sent = request({ path, headers, signal, maxHeaderSize: 64 * 1024, createConnection: () => socket });
   const [response] = (await once(sent.on('error', () => undefined).end(), 'response')) as [IncomingMessage];
   const {
