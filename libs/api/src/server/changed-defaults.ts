@@ -68,6 +68,12 @@ export const CHANGED_DEFAULTS: readonly ChangedDefault[] = [
     former: 'true',
     now: 'A replicated service that ran starts with its server despite `boot.autostart=false`, one service does not move away from its stack, and its operator cannot change the protection of the others',
   },
+  {
+    key: 'apply.share_routes',
+    since: 26,
+    former: 'true',
+    now: '`incus apply` refuses a new route that an instance outside the stack has, unless it has the option `shared`',
+  },
   { key: 'audit.max_records', since: 26, former: '0', now: 'The audit log keeps at most a million records' },
   {
     key: 'instances.disk.any_options',

@@ -22,3 +22,7 @@ test('a copy loses the names and ports of its original, and keeps those that the
     devices: { eth0: { type: 'nic', network: 'shop', 'ipv4.address': '10.0.0.3' }, other },
   });
 });
+
+test('the options of a route are no content, which a drill would get', () => {
+  expect(copyRuleOfKey('ingress.routes.shop.example.com/api.password')).toBe('identity');
+});

@@ -121,6 +121,7 @@ const KEYS = {
   'apply.plain_names': global({ type: 'bool', default: 'false' }),
   'apply.rewind_all': global({ type: 'bool', default: 'false' }),
   'apply.separate_services': global({ type: 'bool', default: 'false' }),
+  'apply.share_routes': global({ type: 'bool', default: 'false' }),
 
   'audit.max_records': global({ type: 'int', default: '1000000', check: optional(inRange(0, 1_000_000_000)) }),
   'audit.retention': global({ default: '90d', check: duration }),

@@ -40,6 +40,7 @@ test('a server that has run a release in between keeps what it had there, and wh
   expect(config).toEqual({
     'apply.rewind_all': 'true',
     'apply.separate_services': 'true',
+    'apply.share_routes': 'true',
     'audit.max_records': '5',
     'cluster.healing_stalled_pools': 'false',
     'ingress.private_visitors': 'false',

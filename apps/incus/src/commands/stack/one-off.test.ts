@@ -7,7 +7,8 @@ test('a one-off container gets no routes of its service, not even with its ports
   const post = async (_path: string, { objects: [body] }: { objects: object[] }) => ({
     envelope: { metadata: { changes: [{ steps: [{ type: 'send', body }] }] } },
   });
-  const service: Partial<ApplyObject> = { name: 'web', config: { 'ingress.routes': 'shop.localhost', 'user.a': 'b' }, devices: {} };
+  const routes = { 'ingress.routes': 'shop.localhost', 'ingress.routes.shop.localhost.password': 'ann:a' };
+  const service: Partial<ApplyObject> = { name: 'web', config: { ...routes, 'user.a': 'b' }, devices: {} };
   const { config } = await oneOffOf({ post } as unknown as IncusClient, service as ApplyObject, true);
-  expect([config['ingress.routes'], config['user.a']]).toEqual([undefined, 'b']);
+  expect([Object.keys(config).filter((key) => key.startsWith('ingress.')), config['user.a']]).toEqual([[], 'b']);
 });

@@ -163,6 +163,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('instances.disk.any_options'), 26],
   [key('apply.rewind_all'), 26],
   [key('apply.separate_services'), 26],
+  [key('apply.share_routes'), 26],
   [key('instances.import.force'), 26],
   [key('instances.keep_host_paths'), 26],
   [key('notifications.always_resolved'), 26],

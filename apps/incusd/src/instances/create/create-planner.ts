@@ -19,6 +19,7 @@ import { requestedProfiles } from '../core/requested-profiles.js';
 import { type Draft, type NewInstancePlan, NewInstancePlanner, requireFreeName } from './new-instance-planner.js';
 import { withImageKeys } from '../oci/image-keys.js';
 import { HostPaths } from '../devices/host-paths.js';
+import { warnOfSharedRoutes } from '../core/shared-routes.js';
 
 /** Plans an instance that is created empty or from an image. */
 @Injectable()
@@ -67,6 +68,7 @@ export class CreatePlanner {
         expanded: expand(own, profiles),
       };
       this.planner.admit(view, draft, { paths });
+      if (paths.isComplete) warnOfSharedRoutes(view, caller, { project: project.name, name, config });
       const plan = this.planner.plan(view, draft, {
         ...Object.fromEntries(Object.entries(image?.properties ?? {}).map(([key, value]) => [`image.${key}`, value])),
         ...config,

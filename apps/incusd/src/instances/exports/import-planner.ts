@@ -37,6 +37,7 @@ import { isCopyOfService } from '@incus/api/server/copy-rules.js';
 import { HostPaths } from '../devices/host-paths.js';
 import { ROUTES_KEY } from '@incus/api/ingress/route-config.js';
 import { reportLostRoutes, routesForArrival } from '../core/own-routes.js';
+import { warnOfSharedRoutes } from '../core/shared-routes.js';
 
 /** The client's choices for an import. Empty: as in the backup. */
 export interface ImportOptions {
@@ -154,6 +155,7 @@ export class ImportPlanner {
     };
     requireVolumeOptions(view, { ...plan.volume, config: volumeRows.volume.config });
     if (paths.isComplete) reportLostRoutes(caller, name, lostRoutes);
+    if (paths.isComplete) warnOfSharedRoutes(view, caller, { project: project.name, name, config: instance.config });
     if (paths.isComplete) reportOutdated(caller, name, outdated);
     return { ...plan, backup, snapshots, volumeRows, dependents };
   }

@@ -27,6 +27,7 @@ import type { RebuildPlan } from '../rebuild/rebuild-planner.js';
 import { HostPaths } from '../devices/host-paths.js';
 import { routesForRollback } from '../core/own-routes.js';
 import { policyOutcome, type Rewind } from '../core/policy-rewinds.js';
+import { warnOfSharedRoutes } from '../core/shared-routes.js';
 
 export type ReplacementPlan = Omit<RestorePlan, 'snapshot'> & Pick<RebuildPlan, 'volume' | 'ownerUid'>;
 
@@ -103,6 +104,7 @@ export class ReplacementPlanner {
     if (Object.hasOwn(overrides.config, 'volatile.uuid.generation')) throw invalid('A restore sets volatile.uuid.generation itself');
     if (rootPool(restored.expandedDevices) !== pool) throw invalid('A restore in place cannot change the pool of the root disk');
     demandReferences(view, caller, instance.project, restored, instance);
+    if (paths.isComplete) warnOfSharedRoutes(view, caller, restored, instance.config);
     admit(view, this.checks, restored, { before: instance, paths, trusted: restored.config, isRestore: true, isArriving: true });
     const known = withoutOverrides({ config: restored.expandedConfig, devices: restored.expandedDevices }, overrides);
     const expanded = { config: restored.expandedConfig, devices: restored.expandedDevices };

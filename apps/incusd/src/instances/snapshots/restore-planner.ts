@@ -42,6 +42,7 @@ import { type LostRoute, routesForRollback } from '../core/own-routes.js';
 import { type PolicyOutcome, policyOutcome, type Rewind, withPresentDiskPolicy, withPresentPolicy } from '../core/policy-rewinds.js';
 import type { InstancePut } from '@incus/api/instances/instance.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { warnOfSharedRoutes } from '../core/shared-routes.js';
 
 export interface RestoreRequest {
   /** The snapshot, with or without the instance's name in front. */
@@ -125,6 +126,7 @@ export class RestorePlanner {
     await HostPaths.during((paths) => this.store.readNow((view) => admit(view, this.checks, restored, { ...origin, paths })));
     await this.foreign.check(this.specs.volumeOf(instance), { action: 'restore', snapshot: snapshot.name });
     await this.dependents.check(instance, snapshot);
+    this.store.readNow((view) => warnOfSharedRoutes(view, caller, restored, instance.config));
     const outdated = await HostPaths.during((paths) => this.store.readNow((view) => outdatedDevices(view, restored, paths)));
     return { instance, restored: { ...restored, isRestore: true }, outdated, lostRoutes, policy, snapshot: { ...snapshot, stateful } };
   }

@@ -27,6 +27,7 @@ import { instanceById } from './instance-by-id.js';
 import { LiveUpdate } from './live-update.service.js';
 import { demandFollowers, followersOf, followersWarning } from './stack-followers.js';
 import { withOwnRoutes } from '../core/own-routes.js';
+import { warnOfSharedRoutes } from '../core/shared-routes.js';
 import { Deadlines } from '../core/deadlines.js';
 
 /** Changes the configuration of an instance, at the request of a client or after the change of a profile. */
@@ -80,6 +81,7 @@ export class InstanceUpdateService {
       await this.live.applyAndCommit(before, complete, () => this.storeUpdate(caller, before, complete, announced));
       const ofStack = this.store.readNow((view) => followersWarning(view, before, followers));
       if (ofStack !== undefined) caller.warn?.(ofStack);
+      this.store.readNow((view) => warnOfSharedRoutes(view, caller, complete, before.config));
       this.guests.announce(before, complete);
       await this.live.reattach(before, complete);
       await this.live.confirm(before, complete);

@@ -41,6 +41,7 @@ import { withFormerRoots } from './updates/former-roots.js';
 import { DefaultLimits } from './core/default-limits.js';
 import { remedyFor } from '../../core/http/remedies/remedy-for.js';
 import { routesOfObjects } from './core/planned-routes.js';
+import { RouteSharing } from './core/route-sharing.js';
 
 /** Other requests are answered after this much planning. */
 const SLICE_MS = 10;
@@ -151,10 +152,11 @@ export class ApplyPlanner {
       const isFirst = ([{ kind }]: Task): boolean => kind === 'instance' && deleting === 'first';
       const tasks = [...removals.filter(isFirst), ...others, ...removals.filter((one) => !isFirst(one))];
       const { changes, errors } = await carryOut(tasks, caller);
+      if (errors.length === 0) errors.push(...(await sharingErrors(scene, objects, caller)));
       if (facts.isShown && errors.length === 0) await this.traffic.note(scene, objects);
       const plan = {
         changes,
-        unchanged: tasks.length - changes.length - errors.length,
+        unchanged: Math.max(0, tasks.length - changes.length - errors.length),
         errors: withoutSequels(errors),
         notes: scene.notes,
         ...(errors.length === 0 && scene.read((view) => routesOfObjects(view, objects))),
@@ -277,6 +279,13 @@ async function carryOut(tasks: readonly Task[], caller: Caller): Promise<{ chang
     sinceMs = performance.now();
   }
   return { changes, errors };
+}
+
+/** After all changes, because a route may move from one instance to another. */
+async function sharingErrors(scene: Scene, objects: readonly ApplyObject[], caller: Caller): Promise<ApplyMessage[]> {
+  const sharing = new RouteSharing(scene);
+  const tasks = objects.map((one): Task => [one, async () => void sharing.require(one)]);
+  return (await carryOut(tasks, caller)).errors;
 }
 
 /** The users of a refused volume miss it. Their advice, to create it, would mislead. */

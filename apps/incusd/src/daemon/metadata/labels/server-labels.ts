@@ -19,6 +19,7 @@ export const SERVER_LABELS: Labels = {
   'apply.plain_names': 'Name instances as their services',
   'apply.rewind_all': 'Failed updates rewind all data',
   'apply.separate_services': 'Services count as single instances',
+  'apply.share_routes': 'Stacks share routes without asking',
   'audit.max_records': 'Most records in the audit log',
   'audit.retention': 'Keep the audit log for',
   'audit.webhook.secret': 'Secret of the audit webhook',

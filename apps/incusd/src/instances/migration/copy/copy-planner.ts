@@ -30,6 +30,7 @@ import { reportOutdated } from '../../devices/device-rules.js';
 import { HostPaths } from '../../devices/host-paths.js';
 import { rescueNics } from './rescue-nics.js';
 import { routesForCopy } from '../../core/own-routes.js';
+import { warnOfSharedRoutes } from '../../core/shared-routes.js';
 
 export interface CopyPlan extends NewInstancePlan {
   readonly source: CopySource;
@@ -106,6 +107,7 @@ export class CopyPlanner {
       trusted: own.config,
       snapshots: copiesSnapshots(post, source) ? listInstanceSnapshots(view, source.instance.id).length : 0,
     });
+    if (paths.isComplete) warnOfSharedRoutes(view, caller, { project: project.name, name, config: own.config });
     const baseImage = post.source['base-image'] ?? '';
     const plan = this.planner.plan(view, draft, {
       'volatile.last_state.idmap': '[]',

@@ -24,6 +24,7 @@ import { requireMovable } from '../live/live-moves.service.js';
 import { reportOutdated } from '../../devices/device-rules.js';
 import { HostPaths } from '../../devices/host-paths.js';
 import { refreshMark, reportLostRoutes, type RoutedConfig, routesForArrival, routesForCopy } from '../../core/own-routes.js';
+import { warnOfSharedRoutes } from '../../core/shared-routes.js';
 
 /** Plans a new instance that arrives by migration. */
 @Injectable()
@@ -61,6 +62,7 @@ export class SinkPlanner {
       const { config: stored = {}, devices: knownDevices = {}, isArriving = false } = known;
       const outdated = this.planner.admit(view, draft, { stored, knownDevices, isArriving, paths, trusted: own.config });
       if (paths.isComplete) reportLostRoutes(caller, name, lostRoutes);
+      if (paths.isComplete) warnOfSharedRoutes(view, caller, { project: caller.project, name, config: own.config });
       if (paths.isComplete) reportOutdated(caller, name, outdated);
       return this.planner.plan(view, draft, arrivingConfig(own.config, post), own.config['volatile.uuid'] || randomUUID());
     };

@@ -1,8 +1,9 @@
 /** What a plan says and does about the keys and devices that were set by hand. */
-import { Fault, publicMessageOf } from '@incus/base/fault.js';
+import { Fault, invalid, publicMessageOf } from '@incus/base/fault.js';
 import type { ApplyObject } from '@incus/api/server/apply.js';
 import type { Written } from '@incus/db/repositories/stacks/stacks.repository.js';
 import { isOptionKey, optionOfKey, ROUTES_KEY } from '@incus/api/ingress/route-config.js';
+import { routeKeysError } from '@incus/api/ingress/route-rules.js';
 import { isSecretInstanceKey } from '@incus/api/instances/instance-config-keys.js';
 import type { Found, Kind, Outcome } from './kind.js';
 import type { Scene } from './scene.js';
@@ -20,6 +21,13 @@ export function noteAdditions(scene: Scene, found: Found, described: ApplyObject
 /** A member or a repository may be gone by now, or a host name taken, so these keys are left out in turn. */
 const PROTECTIONS = [[], ['replication.'], ['backups.'], ['replication.', 'backups.']];
 const FALLBACKS = [...PROTECTIONS.flatMap((prefixes) => [prefixes, [...prefixes, ROUTES_KEY]]), ['']];
+
+/** While the stack is down, no instance is there to remove an option from. @throws Fault `invalid` */
+function requireFittingOptions(wanted: ApplyObject, merged: ApplyObject['config']): void {
+  const error = routeKeysError(merged, {}, 'instance');
+  if (error === undefined || routeKeysError(wanted.config, {}, 'instance') !== undefined) return;
+  throw invalid(`${error}. It has options that were set by hand before the stack went down. To drop all such settings, apply with --exact`);
+}
 
 /** Creates a service with the protection keys that it had before its stack went down. Its instance may have a new name. */
 export async function createProtected(
@@ -46,6 +54,7 @@ export async function createProtected(
       const names = routeNamesOf(merged);
       const hasRoute = (key: string): boolean => key in wanted.config || !isOptionKey(key) || names.includes(optionOfKey(key)?.name ?? '');
       const config = Object.fromEntries(Object.entries(merged).filter(([key]) => hasRoute(key)));
+      requireFittingOptions(wanted, config);
       const outcome = await kind.create(scene, { ...wanted, config });
       const back = kept.filter(([key]) => hasRoute(key));
       if (back.length > 0) scene.note(wanted, `It gets back what it had before the stack went down: ${listed(back)}`);

@@ -1,0 +1,131 @@
+/** The options of a stack's routes, and routes that several stacks have. */
+import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { ApplyPlan } from '@incus/api/server/apply.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { type Answer, DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
+
+const ROUTES = 'ingress.routes';
+const STACK = '/1.0/x-stacks/shop';
+
+let slice: DaemonSlice;
+
+const done = async (...request: Parameters<DaemonSlice['ask']>): Promise<string> => slice.outcome(await slice.ask(...request));
+
+beforeAll(async () => {
+  slice = await DaemonSlice.start();
+  await slice.addPool();
+});
+afterEach(async () => {
+  for (const url of await slice.ok<string[]>('GET', '/1.0/instances')) expect(await done('DELETE', `${url}?x-force=true`)).toBe('');
+  for (const url of await slice.ok<string[]>('GET', '/1.0/x-stacks')) expect(await done('DELETE', `${url}?volumes=true`)).toBe('');
+  await slice.ok('PATCH', '/1.0', { config: { 'apply.share_routes': '' } });
+});
+afterAll(() => slice.dispose());
+
+const service = (name: string, config: ConfigMap) => ({ kind: 'instance', name, state: 'running', restart: true, exclusive: true, config });
+const stack = (name: string, config: ConfigMap, ...more: object[]) => ({
+  set: `compose.${name}`,
+  merge: true,
+  objects: [{ kind: 'volume', name: `${name}-data`, pool: 'pool' }, service(name, config), ...more],
+});
+const apply = (post: object): Promise<string> => done('POST', '/1.0/x-apply', post);
+const plan = (post: object): Promise<ApplyPlan> => slice.ok('POST', '/1.0/x-plans/apply', post);
+const setByHand = (name: string, config: ConfigMap): Promise<Answer> => slice.ask('PATCH', `/1.0/instances/${name}`, { config });
+
+async function routeKeysOf(name: string): Promise<ConfigMap> {
+  const { config } = await slice.ok<Instance>('GET', `/1.0/instances/${name}`);
+  return Object.fromEntries(Object.entries(config).filter(([key]) => key.startsWith(ROUTES)));
+}
+
+describe('the options of routes', () => {
+  const FILE = { [ROUTES]: 'a.test:80', [`${ROUTES}.a.test.plain_http`]: 'true' };
+  const BY_HAND = { [ROUTES]: 'a.test:80,hand.test:81', [`${ROUTES}.a.test.password`]: 'ann:secret', [`${ROUTES}.hand.test.allow`]: 'private' };
+  const release = (value: string, config: ConfigMap = FILE) => stack('shop', { ...config, 'limits.kernel.nofile': value });
+
+  async function deployed(): Promise<void> {
+    expect([await apply(release('100')), (await setByHand('shop', BY_HAND)).error]).toEqual(['', '']);
+  }
+
+  test('of the file are hidden in plans, cause no second change, and leave with the file', async () => {
+    const locked = release('100', { ...FILE, [`${ROUTES}.a.test.password`]: 'ann:secret' });
+    expect(await apply(release('100'))).toBe('');
+    const { changes } = await plan(locked);
+    expect(changes).toMatchObject([{ restarts: false, differences: [{ from: '', to: '(hidden)' }] }]);
+    expect([await apply(locked), (await plan(locked)).changes]).toEqual(['', []]);
+    expect([await apply(release('100', { [ROUTES]: 'a.test:80' })), await routeKeysOf('shop')]).toEqual(['', { [ROUTES]: 'a.test:80' }]);
+  });
+
+  test('that were set by hand survive an apply, an update, a rollback, and down and up', async () => {
+    await deployed();
+    const all = ['', { ...FILE, ...BY_HAND }];
+    expect((await plan(release('100'))).changes).toEqual([]);
+    expect([await apply(release('200')), await routeKeysOf('shop')]).toEqual(all);
+    expect([await done('POST', STACK, { action: 'rollback' }), await routeKeysOf('shop')]).toEqual(all);
+    expect([await done('POST', STACK, { action: 'update' }), await routeKeysOf('shop')]).toEqual(all);
+    expect(await done('DELETE', STACK)).toBe('');
+    expect(JSON.stringify((await plan(release('100'))).notes)).not.toContain('secret');
+    expect([await apply(release('100')), await routeKeysOf('shop')]).toEqual(all);
+    expect([await apply(release('300')), await routeKeysOf('shop')]).toEqual(all);
+  });
+
+  test('that were set by hand after an update survive its rollback', async () => {
+    expect([await apply(release('100')), await apply(release('200')), (await setByHand('shop', BY_HAND)).error]).toEqual(['', '', '']);
+    expect([await done('POST', STACK, { action: 'rollback' }), await routeKeysOf('shop')]).toEqual(['', { ...FILE, ...BY_HAND }]);
+  });
+
+  test('that outlast their route block nothing, and protect it when it returns', async () => {
+    await deployed();
+    const moved = { [ROUTES]: 'b.test:80' };
+    expect([await apply(release('100', moved)), await apply(release('200', moved))]).toEqual(['', '']);
+    expect([await done('POST', STACK, { action: 'rollback' }), await done('POST', STACK, { action: 'update' })]).toEqual(['', '']);
+    expect([await apply(release('100')), await routeKeysOf('shop')]).toEqual(['', { ...FILE, ...BY_HAND }]);
+    expect([await apply(release('100', moved)), await done('DELETE', STACK), await apply(release('100', moved))]).toEqual(['', '', '']);
+  });
+
+  test('that no longer fit after the stack was down are refused with the way out', async () => {
+    await deployed();
+    const passed = release('100', { [ROUTES]: 'a.test', [`${ROUTES}.a.test.passthrough`]: 'true' });
+    expect([await done('DELETE', STACK), await apply(passed)]).toEqual(['', expect.stringContaining('--exact')]);
+    expect(await apply({ ...passed, merge: false })).toBe('');
+  });
+
+  test('are not given to a copy', async () => {
+    await deployed();
+    expect(await done('POST', '/1.0/instances', { name: 'copy', source: { type: 'copy', source: 'shop' } })).toBe('');
+    expect(await routeKeysOf('copy')).toEqual({});
+  });
+});
+
+describe('a route that a different stack has', () => {
+  const SITE = { [ROUTES]: 'a.test:80' };
+  const SHARED = 'Route "a.test" is shared with instance "shop"';
+  const notesOf = async (post: object): Promise<string[]> => (await plan(post)).notes.map(({ message }) => message);
+  const warningOf = ({ headers }: Answer): string => decodeURIComponent(String(headers['x-incus-warning'] ?? ''));
+
+  test('is refused unless it has the option shared', async () => {
+    expect(await apply(stack('shop', SITE))).toBe('');
+    expect(await apply(stack('staging', SITE))).toContain('is that of instance "shop" already');
+    expect((await plan(stack('staging', { [ROUTES]: 'a.test/api' }))).errors).toEqual([]);
+    const shared = stack('staging', { ...SITE, [`${ROUTES}.a.test.shared`]: 'true' });
+    expect([await notesOf(shared), await apply(shared)]).toEqual([[expect.stringContaining(SHARED)], '']);
+  });
+
+  test('is only announced on an upgraded server, and stacks that share it go on', async () => {
+    await slice.ok('PATCH', '/1.0', { config: { 'apply.share_routes': 'true' } });
+    expect([await apply(stack('shop', SITE)), await notesOf(stack('staging', SITE))]).toEqual(['', [expect.stringContaining(SHARED)]]);
+    expect(await apply(stack('staging', SITE))).toBe('');
+    await slice.ok('PATCH', '/1.0', { config: { 'apply.share_routes': '' } });
+    expect(await apply(stack('staging', { [ROUTES]: 'a.test:81' }, service('twin', SITE)))).toBe('');
+  });
+
+  test('gets a warning when it is added by hand, except within the stack', async () => {
+    const post = stack('shop', SITE, service('twin', {}));
+    expect([await apply(post), warningOf(await setByHand('twin', SITE))]).toEqual(['', '']);
+    expect(await done('POST', '/1.0/instances', { name: 'copy', source: { type: 'copy', source: 'shop' } })).toBe('');
+    expect(warningOf(await setByHand('copy', SITE))).toContain(`${SHARED}, instance "twin"`);
+    const created = await slice.ask('POST', '/1.0/instances', { name: 'new', source: { type: 'none' }, config: SITE });
+    expect(await slice.outcome(created)).toBe('');
+    expect(warningOf(created) + JSON.stringify(created.metadata).replaceAll('\\', '')).toContain(SHARED);
+  });
+});
