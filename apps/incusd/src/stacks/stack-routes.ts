@@ -1,5 +1,7 @@
 import { routeName } from '@incus/api/ingress/route-config.js';
-import type { ServiceRoutes } from '@incus/api/server/stack.js';
+import { ingressSettings } from '@incus/api/ingress/settings.js';
+import type { ServiceRoutes, StackLayout } from '@incus/api/server/stack.js';
+import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import { findStack } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import type { Caller } from '../core/access/caller.js';
@@ -8,6 +10,13 @@ import { objectUrl } from '../projects/stacks/object-names.js';
 import { serviceNameOf } from '../projects/stacks/stack-layout.js';
 import type { Service } from '../projects/stacks/stack-services.js';
 import { acceptedRoutesOf, manualRoutesOf, routeNamesOf } from '../projects/stacks/written-routes.js';
+
+export function proxyPortsOf(view: View): Pick<StackLayout, 'proxy'> {
+  const settings = ingressSettings(readServerConfig(view));
+  if (settings === undefined) return {};
+  const { httpPort, httpsPort, addresses, floatingAddress } = settings;
+  return { proxy: { http_port: httpPort, https_port: httpsPort, addresses: addresses.concat(floatingAddress ?? []) } };
+}
 
 /** The routes that a client must not offer again. */
 export function chosenRoutesOf(view: View, caller: Caller, set: string, services: readonly Service[]): ServiceRoutes[] {

@@ -33,7 +33,7 @@ import { rollbackPointOf } from './apply/updates/checkpoint-record.js';
 import { type Peers, PeersOf } from '../core/member/peers.js';
 import { stackDataOf } from './stack-data.js';
 import { sharedNetworkOf } from './shared-network.js';
-import { chosenRoutesOf } from './stack-routes.js';
+import { chosenRoutesOf, proxyPortsOf } from './stack-routes.js';
 
 type States = (service: Service) => Promise<InstanceState | undefined>;
 
@@ -66,6 +66,7 @@ export class StacksService {
     const hasProcessKeys = this.peers.gate.has('serviceProcesses');
     const hasData = this.peers.gate.has('stackData');
     const hasRoutes = this.peers.gate.has('ingress');
+    const hasRouteOptions = this.peers.gate.has('routeOptions');
     const hasPolicy = this.peers.gate.has('stackPolicy');
     return this.store.read((view) => {
       const services = servicesOf(view, caller.project, STACK_SET_PREFIX + name, {}).filter(({ object }) =>
@@ -85,6 +86,7 @@ export class StacksService {
         ...(hasPolicy && reason === '' && !hasWrittenPlace && { places_services: true }),
         ...(hasProcessKeys ? { earlier_services: earlier, keeps_init: readSettings(view).bool('apply.keep_init') } : {}),
         ...(hasRoutes ? { routes: chosenRoutesOf(view, caller, STACK_SET_PREFIX + name, services) } : {}),
+        ...(hasRouteOptions && { route_options: true, ...proxyPortsOf(view) }),
       };
       if (!hasData) return layout;
       const data = stackDataOf(view, caller, STACK_SET_PREFIX + name, services);

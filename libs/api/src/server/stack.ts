@@ -22,7 +22,7 @@ export const RECREATE_KEY = 'user.compose.recreate';
 export const GRACE_KEY = 'user.compose.stop_grace_period';
 /** Marks the services of a stack whose layout has `shared_network`. */
 export const SHARED_NETWORK_KEY = 'user.compose.shared_network';
-/** The names of the routes that a service has because the user has accepted them from its labels. */
+/** The names of the routes that a service has because the user has accepted them for its labels or published ports. */
 export const ACCEPTED_ROUTES_KEY = 'user.compose.accepted_routes';
 /** The name that Docker would give a network, by which other files name it as external. */
 export const NETWORK_NAME_KEY = 'user.compose.network';
@@ -113,6 +113,16 @@ export interface StackLayout {
   readonly places_services?: boolean;
   /** Absent unless all members support routes. */
   readonly routes?: readonly ServiceRoutes[];
+  /** All members support the options of routes. */
+  readonly route_options?: boolean;
+  /** Where the proxy for routes listens, so that no service can publish a port there. Absent while it is off. */
+  readonly proxy?: ProxyPorts;
+}
+
+export interface ProxyPorts {
+  readonly http_port: number;
+  readonly https_port: number;
+  readonly addresses: readonly string[];
 }
 
 /** The names of the routes that a service has, or had when its stack went down, besides those of `x-incus`. */

@@ -19,6 +19,10 @@ export interface VolumeFill {
 export interface RouteOffer extends RouteSpec {
   /** Such as `Traefik router "web"`. */
   readonly source: string;
+  /** The devices of the published ports that it replaces. */
+  readonly replaces?: readonly string[];
+  /** How it differs from them. */
+  readonly difference?: string;
 }
 
 /** An object, and where its description begins. */

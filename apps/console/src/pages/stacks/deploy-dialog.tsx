@@ -2,7 +2,7 @@ import type { ProtectionPost } from '@incus/api/cluster/protection-setup.js';
 import { type ReactNode, useState } from 'react';
 import { type ApplyRunPost, applyTitle } from '@incus/api/server/apply.js';
 import { appendQuery } from '@incus/client/calls.js';
-import { OFFER_CAVEAT } from '@incus/client/compose/translate/routes/service-routes.js';
+import { OFFER_CAVEAT } from '@incus/client/compose/offer-texts.js';
 import { useNavigate } from '../../api/location.js';
 import { useSession } from '../../api/session.js';
 import { flag, incus, projectFlag, withInput } from '../../text/commands.js';
@@ -27,7 +27,7 @@ interface DeployProps {
 export function DeployDialog({ draft, planned, isNew }: DeployProps): ReactNode {
   const [accepted, setAccepted] = useState<Planned>();
   const accept = useAction(async () => setAccepted(await planned.withOffers()));
-  const { text, source, post, plan, protection, warnings, offers } = accepted ?? planned;
+  const { text, source, post, plan, protection, warnings, offers, needsOffers } = accepted ?? planned;
   const { name } = draft;
   const { project } = useSession();
   const [navigate, drafts] = [useNavigate(), useDrafts()];
@@ -66,7 +66,7 @@ export function DeployDialog({ draft, planned, isNew }: DeployProps): ReactNode 
       title={`Deploy ${name}`}
       submitLabel="Deploy"
       isWide
-      isIncomplete={accept.isBusy}
+      isIncomplete={accept.isBusy || needsOffers === true}
       isDanger={losesData}
       typed={losesData ? name : undefined}
       command={withInput(
@@ -92,7 +92,7 @@ export function DeployDialog({ draft, planned, isNew }: DeployProps): ReactNode 
       ))}
       {offers.length > 0 && (
         <Notice>
-          <strong>The file asks for these routes</strong>
+          <strong>{needsOffers ? 'The proxy has ports that the file publishes. These routes replace them' : 'The file asks for these routes'}</strong>
           {offers.map((offer) => (
             <p key={offer}>{offer}</p>
           ))}

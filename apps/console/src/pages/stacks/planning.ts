@@ -6,7 +6,8 @@ import { type Described, planFault } from '@incus/client/compose/described.js';
 import { readComposeServer, registrySource } from '@incus/client/compose/server-facts.js';
 import { EMPTY_SOURCE, StoredFiles } from '@incus/client/compose/stored-files.js';
 import { isStorable, STACK_SOURCES_EXTENSION, type StackSource } from '@incus/api/server/stack-source.js';
-import { offerTexts, withOffersAccepted } from '@incus/client/compose/translate/routes/service-routes.js';
+import { needsOffers, offerTexts } from '@incus/client/compose/offer-texts.js';
+import { withOffersAccepted } from '@incus/client/compose/translate/routes/service-routes.js';
 import { client } from '../../api/client.js';
 import type { Session } from '../../api/session.js';
 import { composeOf, type Draft } from './draft.js';
@@ -23,6 +24,8 @@ export interface Planned {
   readonly warnings: readonly string[];
   /** Routes that the plan has only after {@link withOffers}. */
   readonly offers: readonly string[];
+  /** The file publishes ports that the proxy has. The plan is that with the offers, and cannot be deployed before they are accepted. */
+  readonly needsOffers?: boolean;
   readonly withOffers: () => Promise<Planned>;
 }
 
@@ -67,5 +70,7 @@ export async function planOf(
       withOffers,
     };
   };
-  return planFor(described);
+  if (!described.some(needsOffers)) return planFor(described);
+  const accepted = await planFor(described.map(withOffersAccepted));
+  return { ...accepted, offers: described.flatMap(offerTexts), needsOffers: true, withOffers: async () => accepted };
 }

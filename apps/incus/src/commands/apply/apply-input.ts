@@ -5,7 +5,7 @@ import { type ApplyObject, type ApplyPlan, applyTitle } from '@incus/api/server/
 import { STACK_SET_PREFIX, STACKS_EXTENSION } from '@incus/api/server/stack.js';
 import { planText } from '@incus/client/apply-plan-text.js';
 import { ApplySteps } from '@incus/client/apply-steps.js';
-import { type Input, planFault } from '@incus/client/compose/described.js';
+import type { Input } from '@incus/client/compose/described.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { isStorable, STACK_SOURCES_EXTENSION, type StackSource } from '@incus/api/server/stack-source.js';
 import { withOffersAccepted } from '@incus/client/compose/translate/routes/service-routes.js';
@@ -17,7 +17,7 @@ import { confirm, printMade, runOnSet } from './run.js';
 import { type CopyGuard, fillVolumes } from './compose/volume-fills.js';
 import { type UpdateChoices, updateFields } from './update-flags.js';
 import { type BuildChoices, deleteFormerBuilds, withBuiltImages } from './build/service-builds.js';
-import { printOffers, printUrls, warnOfProxyOff } from './route-report.js';
+import { printOffers, printUrls, refusalOf, warnOfProxyOff } from './route-report.js';
 
 /** The exit code of a dry run that found something to change. */
 const DRIFT = 2;
@@ -62,7 +62,7 @@ export async function applyInput(
   };
   const makePlan = async (): Promise<ApplyPlan> => {
     const made = (await client.post<ApplyPlan>('/1.0/x-plans/apply', { ...post, prepares: true })).envelope.metadata;
-    if (made.errors.length > 0) throw planFault(made.errors, described);
+    if (made.errors.length > 0) throw refusalOf(made, described);
     return made;
   };
   const plan = await makePlan();

@@ -1,8 +1,9 @@
 /** What an apply says about routes. */
-import { messageOf } from '@incus/base/fault.js';
+import { type Fault, invalid, messageOf } from '@incus/base/fault.js';
+import { because } from '@incus/base/refusal.js';
 import type { ApplyPlan } from '@incus/api/server/apply.js';
-import type { Described } from '@incus/client/compose/described.js';
-import { OFFER_CAVEAT, offerTexts } from '@incus/client/compose/translate/routes/service-routes.js';
+import { type Described, planFault } from '@incus/client/compose/described.js';
+import { needsOffers, OFFER_CAVEAT, offerTexts } from '@incus/client/compose/offer-texts.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { Routes } from '@incus/client/resources/routes.js';
 import { boolFlag } from '../../cli/flags.js';
@@ -10,7 +11,7 @@ import { withLocalTimes } from '../../output/dates.js';
 import { printErrorLine, printLine, printWarning } from '../../output/stdio.js';
 import { routeProblems } from './route-problems.js';
 
-export const ROUTE_FLAGS = { 'accept-routes': boolFlag('Add the routes that the plan offers, such as those of Traefik labels') };
+export const ROUTE_FLAGS = { 'accept-routes': boolFlag('Add the routes that the plan offers, for Traefik labels and the ports 80 and 443') };
 
 export const warnOfProxyOff = (): void =>
   printWarning('No route answers, because the proxy is off. An administrator turns it on with: incus config set ingress.address=::');
@@ -19,6 +20,15 @@ export function printOffers(described: readonly Described[]): void {
   const offers = described.flatMap(offerTexts);
   for (const offer of offers) printErrorLine(`Offered route: ${offer}`);
   if (offers.length > 0) printErrorLine(`To accept, run this again with --accept-routes. ${OFFER_CAVEAT}`);
+}
+
+/** The errors of a plan. Those about the ports of the proxy come with the routes that replace them. */
+export function refusalOf({ errors }: ApplyPlan, described: readonly Described[]): Fault {
+  const fault = planFault(errors, described);
+  if (!described.some(needsOffers)) return fault;
+  const offers = described.flatMap(offerTexts).map((offer) => `Offered route: ${offer}`);
+  const remedy = because('choice-required', '', { label: 'Use these routes instead of the ports', flag: '--accept-routes' });
+  return invalid([fault.message, ...offers, OFFER_CAVEAT].join('\n'), remedy);
 }
 
 export async function printUrls(client: IncusClient, { routes = [], proxy_off }: ApplyPlan): Promise<void> {

@@ -103,14 +103,18 @@ function restartKeys(value: YamlValue, stack: Stack): ConfigMap {
   });
 }
 
-function logKeys(logging: YamlValue): ConfigMap {
+function logKeys(logging: YamlValue, { files }: Stack): ConfigMap {
   const options = logging.get('options');
   requireKnownKeys(logging, ['driver', 'options']);
-  oneOf(
+  const driver = oneOf(
     logging.get('driver'),
-    ['json-file', 'local'],
+    ['json-file', 'local', 'none'],
     'The server keeps the output in files: remove it, and read them with "incus stack logs"',
   );
+  if (driver === 'none') {
+    files.warn(logging.get('driver').problem('the output log cannot be turned off, so it gets its smallest size: about the last 8 KiB are kept'));
+    return { 'oci.log.size': '4KiB', 'oci.log.files': '1' };
+  }
   requireKnownKeys(options, ['max-size', 'max-file']);
   return given({ 'oci.log.size': sizeOf(options.get('max-size')), 'oci.log.files': options.get('max-file').text() });
 }
@@ -123,7 +127,7 @@ export function processKeys(service: YamlValue, stack: Stack): ConfigMap {
     ...environmentKeys(service.get('environment'), stack),
     ...userKeys(service.get('user'), stack),
     ...healthKeys(service.get('healthcheck')),
-    ...logKeys(service.get('logging')),
+    ...logKeys(service.get('logging'), stack),
     ...given({
       'oci.cwd': service.get('working_dir').text(),
       'oci.groups': service

@@ -23,7 +23,7 @@ import { isScaledToZero, requireSupportedKeys } from './service-keys.js';
 import { deviceName, instanceName, servicesOf, type Stack } from './stack.js';
 import { type StackVolume, volumeOf } from './volumes.js';
 import { withAllowedKeys } from './restricted-keys.js';
-import { routersOf, serviceRoutes } from './routes/service-routes.js';
+import { routersOf, withServiceRoutes } from './routes/service-routes.js';
 
 const TOP_KEYS = ['version', 'name', 'services', 'volumes', 'networks', 'secrets', 'configs'];
 
@@ -51,10 +51,9 @@ export class Translation {
     for (const [key, service] of servicesOf(stack)) {
       const image = await imageOf(service, stack).catch((error: unknown) => void problems.add(messageOf(error)));
       const placed = this.attempt(() => this.instance(key, service, depths.get(key) ?? 0));
-      const routes = this.attempt(() => serviceRoutes(key, routers, stack));
       if (placed === undefined) continue;
-      const object = { ...placed.object, ...image, config: { ...placed.object.config, ...routes?.config } };
-      instances.push({ ...placed, object, origin: service, offers: routes?.offers });
+      const object = { ...placed.object, ...image, config: placed.object.config };
+      instances.push({ ...placed, object, origin: service, ...this.attempt(() => withServiceRoutes(key, object, routers, stack)) });
     }
     const placement = placementKeys(instances, stack);
     for (const { object, origin, offers } of instances)

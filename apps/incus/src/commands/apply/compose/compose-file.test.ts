@@ -357,6 +357,7 @@ networks:
     ['cap_add: [ALL], cap_drop: [CHOWN]', 'oci.capabilities', expect.stringMatching(/^dac_override,.*sys_admin/)],
     ['cap_drop: [all]', 'oci.capabilities', 'none'],
     ['restart: always, deploy: { restart_policy: { condition: on-failure, max_attempts: 3 } }', 'boot.autorestart.policy', 'on-failure:3'],
+    ['logging: { driver: none }', 'oci.log.size', '4KiB'],
     ['cpuset: "1"', 'limits.cpu', '1-1'],
     ['cpu_shares: 512', 'limits.cpu.allowance', '50%'],
     ['cpu_quota: 25000', 'limits.cpu.allowance', '25ms/100ms'],
@@ -366,6 +367,7 @@ networks:
 
   test.each([
     ['command: a && b', /it ends before "&"/],
+    ['logging: { driver: none }', /the last 8 KiB are kept/],
     ['cap_add: [SYS_MODULE]', /cannot load kernel modules/],
     ['network_mode: host, ports: ["80:80"]', /no ports are published/],
   ])('%s is taken with a warning', async (keys, message) => {

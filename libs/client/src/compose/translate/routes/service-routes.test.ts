@@ -1,34 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import type { StackLayout } from '@incus/api/server/stack.js';
-import { readStoredCompose } from '../../compose-file.js';
-import { registrySource } from '../../server-facts.js';
-import { EMPTY_SOURCE, StoredFiles } from '../../stored-files.js';
-import { offerTexts, withOffersAccepted } from './service-routes.js';
-
-async function translate(fields: Record<string, object>, layout: Partial<StackLayout> = {}) {
-  const services = Object.fromEntries(Object.entries(fields).map(([name, service]) => [name, { image: name, ...service }]));
-  const compose = [{ name: 'compose.yaml', text: JSON.stringify({ services }) }];
-  const files = new StoredFiles({ ...EMPTY_SOURCE, compose, variables: { DOMAIN: 'a.test' } });
-  const { described } = await readStoredCompose('s', files, {
-    project: 'default',
-    hasStacks: true,
-    isClustered: false,
-    isLocal: false,
-    profileDevices: {},
-    networks: [],
-    sharedPools: [],
-    layoutOf: async () => ({ own_networks: true, reason: '', routes: [], ...layout }),
-    sourceOf: async (reference) => registrySource(reference),
-    sha256: () => '0'.repeat(64),
-  });
-  const routesIn = (all: typeof described): string => all.flatMap(({ object }) => object.config['ingress.routes'] ?? []).join(' ');
-  return {
-    routes: routesIn(described),
-    ifAccepted: routesIn(described.map(withOffersAccepted)),
-    offers: described.flatMap(offerTexts),
-    warnings: [...files.warnings].join('\n'),
-  };
-}
+import { translateRoutes as translate } from '../../../../../../test/fixtures/compose-routes.js';
 
 const labelled = (...labels: string[]) => ({ labels: labels.map((label) => `traefik.http.${label}`) });
 const PLAIN = 'routers.web.rule=Host(`a.test`)';
@@ -74,7 +45,8 @@ describe('Traefik labels', () => {
     ['routers.web.tls.options=mtls', 'option "tls.options"'],
     ['routers.web.entrypoints=vpn', '"vpn" may be private'],
     ['routers.web.service=api@internal', 'do not define its service'],
-    ['services.x.loadbalancer.server.scheme=https', 'not plain HTTP'],
+    ['services.x.loadbalancer.server.scheme=https', 'needs the option backend'],
+    ['services.x.loadbalancer.server.scheme=ftp', 'not HTTP'],
     [`${PLAIN} && ClientIP(\`10.0.0.0/8\`)`, 'its rule is not'],
     [`${PLAIN} && !PathPrefix(\`/admin\`)`, 'its rule is not'],
   ])('with %s are not offered', async (label, reason) => {

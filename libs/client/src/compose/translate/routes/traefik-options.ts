@@ -19,6 +19,14 @@ export class TraefikOptions {
     return this.values.get(key) ?? '';
   }
 
+  isOn(key: string): boolean {
+    return /^(true|t|1)$/i.test(this.get(key));
+  }
+
+  equals(other: TraefikOptions): boolean {
+    return this.values.size === other.values.size && [...this.values].every(([key, value]) => other.values.get(key) === value);
+  }
+
   isOff(key: string): boolean {
     return /^(false|f|0)$/i.test(this.get(key));
   }
