@@ -40,7 +40,11 @@ async function routeKeysOf(name: string): Promise<ConfigMap> {
 
 describe('the options of routes', () => {
   const FILE = { [ROUTES]: 'a.test:80', [`${ROUTES}.a.test.plain_http`]: 'true' };
-  const BY_HAND = { [ROUTES]: 'a.test:80,hand.test:81', [`${ROUTES}.a.test.password`]: 'ann:secret', [`${ROUTES}.hand.test.allow`]: 'private' };
+  const BY_HAND = {
+    [ROUTES]: 'a.test:80,hand.test:81',
+    [`${ROUTES}.a.test.password`]: 'ann:secret',
+    [`${ROUTES}.hand.test.allow`]: 'private',
+  };
   const release = (value: string, config: ConfigMap = FILE) => stack('shop', { ...config, 'limits.kernel.nofile': value });
 
   async function deployed(): Promise<void> {

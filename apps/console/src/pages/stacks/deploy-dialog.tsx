@@ -92,7 +92,9 @@ export function DeployDialog({ draft, planned, isNew }: DeployProps): ReactNode 
       ))}
       {offers.length > 0 && (
         <Notice>
-          <strong>{needsOffers ? 'The proxy has ports that the file publishes. These routes replace them' : 'The file asks for these routes'}</strong>
+          <strong>
+            {needsOffers ? 'The proxy has ports that the file publishes. These routes replace them' : 'The file asks for these routes'}
+          </strong>
           {offers.map((offer) => (
             <p key={offer}>{offer}</p>
           ))}

@@ -11,7 +11,9 @@ import { withLocalTimes } from '../../output/dates.js';
 import { printErrorLine, printLine, printWarning } from '../../output/stdio.js';
 import { routeProblems } from './route-problems.js';
 
-export const ROUTE_FLAGS = { 'accept-routes': boolFlag('Add the routes that the plan offers, for Traefik labels and the ports 80 and 443') };
+export const ROUTE_FLAGS = {
+  'accept-routes': boolFlag('Add the routes that the plan offers, for Traefik labels and the ports 80 and 443'),
+};
 
 export const warnOfProxyOff = (): void =>
   printWarning('No route answers, because the proxy is off. An administrator turns it on with: incus config set ingress.address=::');

@@ -284,7 +284,10 @@ async function carryOut(tasks: readonly Task[], caller: Caller): Promise<{ chang
 /** After all changes, because a route may move from one instance to another. */
 async function sharingErrors(scene: Scene, objects: readonly ApplyObject[], caller: Caller): Promise<ApplyMessage[]> {
   const sharing = new RouteSharing(scene);
-  const tasks = objects.map((one): Task => [one, async () => void sharing.require(one)]);
+  const check = async (object: ApplyObject): Promise<undefined> => {
+    sharing.require(object);
+  };
+  const tasks = objects.map((one): Task => [one, () => check(one)]);
   return (await carryOut(tasks, caller)).errors;
 }
 

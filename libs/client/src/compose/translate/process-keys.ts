@@ -112,7 +112,9 @@ function logKeys(logging: YamlValue, { files }: Stack): ConfigMap {
     'The server keeps the output in files: remove it, and read them with "incus stack logs"',
   );
   if (driver === 'none') {
-    files.warn(logging.get('driver').problem('the output log cannot be turned off, so it gets its smallest size: about the last 8 KiB are kept'));
+    files.warn(
+      logging.get('driver').problem('the output log cannot be turned off, so it gets its smallest size: about the last 8 KiB are kept'),
+    );
     return { 'oci.log.size': '4KiB', 'oci.log.files': '1' };
   }
   requireKnownKeys(options, ['max-size', 'max-file']);

@@ -1,5 +1,5 @@
 /** A stack shares a route with instances outside it only if it says so (decision 140). */
-import { routeName, ROUTES_KEY, routesExcept, routesOf } from '@incus/api/ingress/route-config.js';
+import { DEFAULT_HOST, routeName, ROUTES_KEY, routesExcept, routesOf, type RouteSpec } from '@incus/api/ingress/route-config.js';
 import type { ApplyObject } from '@incus/api/server/apply.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { conflict } from '@incus/base/fault.js';
@@ -14,6 +14,13 @@ import type { Scene } from './scene.js';
 
 const idOf = (view: View, { kind, project, name }: ApplyObject): number | undefined =>
   kind === 'instance' ? findInstance(view, project, name)?.id : undefined;
+
+function waysOut(route: RouteSpec, isCompose: boolean): string {
+  if (route.host === DEFAULT_HOST)
+    return 'Remove the route there, or give this service a route with its own host name and the option "passthrough" instead of port 443';
+  const example = isCompose ? `: x-incus: { routes: { route: ${quote(routeName(route))}, shared: true } }` : '';
+  return `Choose a different host, or remove the route there. To share it, give it the option "shared"${example}`;
+}
 
 /** Judges a plan whose changes are all rehearsed. */
 export class RouteSharing {
@@ -40,8 +47,7 @@ export class RouteSharing {
       if (isDescribed && !isTrue(route.options?.shared) && !scene.read(readSettings).bool('apply.share_routes'))
         throw conflict(
           `Route ${quote(routeName(route))} is that of ${sharersText(caller, others)} already, so this stack would take a part of its requests. ` +
-            'Choose a different host, or remove the route there. To share it, give it the option "shared"' +
-            (scene.facts.isCompose ? `: x-incus: { routes: { route: ${quote(routeName(route))}, shared: true } }` : ''),
+            waysOut(route, scene.facts.isCompose),
           because('in-use', `config.${ROUTES_KEY}`, { label: 'Show the routes', command: 'incus route list' }),
         );
       scene.note(wanted, sharingText(caller, route, others));

@@ -31,8 +31,16 @@ test.each<[object, string, object]>([
 test('an accepted route stays in place of its ports, and other ports stay published', async () => {
   const web = { ports: ['80:80', '443:443', '443:443/udp', '81:81'] };
   const ports = ['udp:0.0.0.0:443', 'tcp:0.0.0.0:81'];
-  expect(await translate(web, { routes: [{ service: 'web', accepted: ['*'], manual: [] }] })).toMatchObject({ routes: '*:443', ports, offers: [] });
-  expect(await translate(web, { routes: [{ service: 'web', accepted: [], manual: ['*'] }] })).toMatchObject({ routes: '', ports, offers: [] });
+  expect(await translate(web, { routes: [{ service: 'web', accepted: ['*'], manual: [] }] })).toMatchObject({
+    routes: '*:443',
+    ports,
+    offers: [],
+  });
+  expect(await translate(web, { routes: [{ service: 'web', accepted: [], manual: ['*'] }] })).toMatchObject({
+    routes: '',
+    ports,
+    offers: [],
+  });
 });
 
 test('the offer says how it differs from the port', async () => {

@@ -13,7 +13,8 @@ import type { Router } from './router.js';
 const LOOPBACK = /^(127\.|::1$)/;
 const PRIVATE = /^(10\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7])\.|169\.254\.|f[cd]\w\w:|fe80:)/i;
 /** Variables that name the application's own host. With any prefix, they could name that of a different one. */
-const HOST_VARIABLE = /^(VIRTUAL_HOST|SERVER_NAME|DOMAIN|DOMAIN_NAME|FQDN|ALLOWED_HOSTS|TRUSTED_DOMAINS|((APP|BASE|SITE|PUBLIC|ROOT|EXTERNAL)_)?URL)$/;
+const HOST_VARIABLE =
+  /^(VIRTUAL_HOST|SERVER_NAME|DOMAIN|DOMAIN_NAME|FQDN|ALLOWED_HOSTS|TRUSTED_DOMAINS|((APP|BASE|SITE|PUBLIC|ROOT|EXTERNAL)_)?URL)$/;
 
 interface Published {
   readonly port: number;
@@ -33,7 +34,9 @@ function visitorsAt(addresses: readonly string[]): string | undefined {
 function publishedAt(devices: DevicesMap, port: number, proxyAddresses: readonly string[]): Published | undefined {
   const taken = Object.entries(devices).flatMap(([name, { type, listen = '', connect = '' }]) => {
     const [, address = '', digits] = /^tcp:\[?(.+?)\]?:(\d+)$/.exec(listen) ?? [];
-    const isTaken = isEveryAddress(address) || proxyAddresses.some((one) => one === address || one === '::' || (one === '0.0.0.0' && !address.includes(':')));
+    const isTaken =
+      isEveryAddress(address) ||
+      proxyAddresses.some((one) => one === address || one === '::' || (one === '0.0.0.0' && !address.includes(':')));
     return type === 'proxy' && name.startsWith('tcp-') && Number(digits) === port && isTaken ? [{ name, address, connect }] : [];
   });
   const [connect, ...others] = new Set(taken.map((one) => one.connect));
@@ -66,7 +69,10 @@ function hostInVariables(key: string, service: YamlValue, stack: Stack): string 
 }
 
 function localName({ name }: Stack): string {
-  const host = `${name.toLowerCase().replace(/[^a-z\d]+/g, '-').replace(/^-|-$/g, '')}.localhost`;
+  const host = `${name
+    .toLowerCase()
+    .replace(/[^a-z\d]+/g, '-')
+    .replace(/^-|-$/g, '')}.localhost`;
   return hostNameError(host) === undefined ? host : 'stack.localhost';
 }
 

@@ -27,7 +27,8 @@ function writtenKeys(service: YamlValue, routers: readonly Router[], { layout, f
   for (const router of routers)
     for (const route of routes.filter((one) => overlaps(router, one))) {
       const lack = lackedProtection(router, route);
-      if (lack !== undefined) files.warn(value.problem(`${routeName(route)} is published without the protection of ${router.title}: ${lack}`));
+      if (lack !== undefined)
+        files.warn(value.problem(`${routeName(route)} is published without the protection of ${router.title}: ${lack}`));
     }
   return routeKeys(routes);
 }
@@ -71,7 +72,8 @@ export function withServiceRoutes(
   const written = service.get('x-incus').get('routes');
   const raw = service.get('x-incus').get('config').get(ROUTES_KEY);
   if (written.isGiven && raw.isGiven) raw.fail('the service has x-incus.routes too. Keep only that');
-  if (written.isGiven || raw.isGiven) return { object: { ...object, config: { ...object.config, ...writtenKeys(service, routers, stack) } } };
+  if (written.isGiven || raw.isGiven)
+    return { object: { ...object, config: { ...object.config, ...writtenKeys(service, routers, stack) } } };
   const { accepted = [], manual = [] } = stack.layout.routes?.find((one) => one.service === key) ?? {};
   const ofRouters = routerOffers(key, routers, stack);
   const ofPorts = portOffers({ key, service, devices: object.devices, offers: ofRouters }, routers, stack);

@@ -35,7 +35,11 @@ export const unknownHeaderOption = (options: TraefikOptions): string | undefined
 
 function strictTransport(options: TraefikOptions): (readonly [string, string])[] {
   const seconds = Number(options.get('stsseconds'));
-  const parts = [`max-age=${seconds}`, options.isOn('stsincludesubdomains') && 'includeSubDomains', options.isOn('stspreload') && 'preload'];
+  const parts = [
+    `max-age=${seconds}`,
+    options.isOn('stsincludesubdomains') && 'includeSubDomains',
+    options.isOn('stspreload') && 'preload',
+  ];
   return seconds > 0 ? [['strict-transport-security', parts.filter(Boolean).join('; ')]] : [];
 }
 

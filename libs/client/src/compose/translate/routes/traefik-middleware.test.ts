@@ -13,7 +13,10 @@ const BOTH = 'Host(`a.test`) || Host(`www.a.test`)';
 const APP = 'Host(`a.test`) && PathPrefix(`/app/`)';
 const LAN = 'ipAllowList.sourceRange=10.0.0.0/8, ::1';
 const AUTH = 'basicauth.users=ann:$$apr1$$salt$$hash';
-const redirect = (regex: string, replacement: string): string[] => [`m.redirectregex.regex=${regex}`, `m.redirectregex.replacement=${replacement}`];
+const redirect = (regex: string, replacement: string): string[] => [
+  `m.redirectregex.regex=${regex}`,
+  `m.redirectregex.replacement=${replacement}`,
+];
 const TO_APEX = { 'a.test': {}, 'www.a.test': { redirect: 'a.test' } };
 
 test.each<[string, string[], object]>([
@@ -21,7 +24,9 @@ test.each<[string, string[], object]>([
   [APP, ['m.stripprefix.prefixes=/other,/app'], { 'a.test/app': { strip_path: 'true' } }],
   [
     HOST,
-    ['stsSeconds=60', 'stsPreload=true', 'frameDeny=true', 'browserXssFilter=false', 'customResponseHeaders.Server='].map((one) => `m.headers.${one}`),
+    ['stsSeconds=60', 'stsPreload=true', 'frameDeny=true', 'browserXssFilter=false', 'customResponseHeaders.Server='].map(
+      (one) => `m.headers.${one}`,
+    ),
     { 'a.test': { headers: 'strict-transport-security: max-age=60; preload\nx-frame-options: DENY\nserver:' } },
   ],
   [
@@ -69,7 +74,8 @@ test('an open path below a protected host is offered, and the router for HTTPS g
 
 test('a written route gets no warning once it has the protection of its labels', async () => {
   const labels = routed(HOST, 'm.chain.middlewares=a,b', `a.${LAN}`, `b.${AUTH}`);
-  const warningsOf = async (options: object) => (await translate(labels, [], { 'x-incus': { routes: { route: 'a.test', ...options } } })).warnings;
+  const warningsOf = async (options: object) =>
+    (await translate(labels, [], { 'x-incus': { routes: { route: 'a.test', ...options } } })).warnings;
   expect(await warningsOf({ allow: 'private' })).toContain('Add the option password');
   expect(await warningsOf({ password: 'ann:a' })).toContain('Add the option allow');
   expect(await warningsOf({ password: 'ann:a', allow: 'private' })).toBe('');

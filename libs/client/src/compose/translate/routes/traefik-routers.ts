@@ -32,7 +32,9 @@ export function traefikRouters(services: ReadonlyMap<string, YamlValue>): Router
   });
   if (all.every(({ labels }) => labels.keys.length === 0)) return [];
   const proxy = new TraefikProxy([...services.values()]);
-  return all.filter(({ labels }) => proxy.reads(labels)).flatMap((one) => [...httpRouters(one, all, proxy), ...tcpRouters(one, all, proxy)]);
+  return all
+    .filter(({ labels }) => proxy.reads(labels))
+    .flatMap((one) => [...httpRouters(one, all, proxy), ...tcpRouters(one, all, proxy)]);
 }
 
 const unknownOption = (options: TraefikOptions, known: RegExp): string | undefined => options.keys.find((key) => !known.test(key));
