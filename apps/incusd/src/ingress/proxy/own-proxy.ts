@@ -1,7 +1,7 @@
 import { randomUUID, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
-import { Injectable } from '@nestjs/common';
+import { Inject, Injectable } from '@nestjs/common';
 import type { IngressSettings } from '@incus/api/ingress/settings.js';
 import { splitHostPort } from '@incus/base/host-port.js';
 import { selfSignedCertificate } from '@incus/client/self-signed.js';
@@ -19,6 +19,8 @@ import { clock } from '../../core/clock.js';
 import { Settings } from '../../core/config/settings.js';
 import { Log } from '../../core/log.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { ServerConfigService } from '../../server/server-config.service.js';
+import { consoleSocket } from './console-socket.js';
 
 const YEAR_MS = 365 * 86_400_000;
 const ADDRESSES_MS = 10_000;
@@ -43,11 +45,16 @@ export class OwnProxy {
   constructor(
     @Settings private readonly settings: Settings,
     @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(ServerConfigService) private readonly server: ServerConfigService,
     @Log log: Log,
   ) {
     const haproxy = new HaproxyProcess(join(settings.paths.run, 'ingress.proxy'), { kind: 'ingress', reconcile: () => this.reconcile() });
     this.guard = new BackendGuard((message) => log.warn(message));
     this.driver = settings.fake ? undefined : new IngressProxy(haproxy, (message) => log.warn(message));
+  }
+
+  get consoleSocket(): Socket | undefined {
+    return consoleSocket(this.server.config());
   }
 
   /** @throws Fault if the proxy could not start here with these settings */

@@ -18,8 +18,6 @@ import { StoreOf } from '../../core/store.port.js';
 import { presentChoice } from '../certificates/certificate-choice.js';
 import { accountThumbprint, orderedHosts } from '../certificates/served-certificates.js';
 import { routePolicyOf } from '../core/route-handling.js';
-import { ServerConfigService } from '../../server/server-config.service.js';
-import { consoleSocket } from './console-socket.js';
 import { HostTable } from './host-table.js';
 import { OwnProxy } from './own-proxy.js';
 import { ProxyReporter } from './proxy-reporter.js';
@@ -64,7 +62,6 @@ export class ProxyReconciler {
     @PeersOf private readonly peers: Peers,
     @Inject(OwnProxy) private readonly own: OwnProxy,
     @Inject(HostTable) private readonly table: HostTable,
-    @Inject(ServerConfigService) private readonly server: ServerConfigService,
     @Log private readonly log: Log,
   ) {
     this.reporter = new ProxyReporter(store, table.backends, log);
@@ -160,7 +157,7 @@ export class ProxyReconciler {
       relays: this.relaysTo(this.otherProxies(), settings),
       caUrl: this.store.readNow(presentChoice).caUrl,
       policy: routePolicyOf(globalConfigNow(this.store)),
-      console: consoleSocket(this.server.config()),
+      console: this.own.consoleSocket,
     };
     await this.table.update(surroundings, () => void this.passes.now());
   }
