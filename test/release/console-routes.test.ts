@@ -1,5 +1,6 @@
 /** Routes and egress lists in the console, with real proxies. Each test begins where the last one ended. */
 import { readFileSync, writeFileSync } from 'node:fs';
+import { get } from 'node:https';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import { selfSignedCertificate } from '@incus/client/self-signed.js';
@@ -11,6 +12,7 @@ import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { showPlan, submitTask, writeNewStack } from '../fixtures/journeys/clicks.js';
 import { shopImage, shopRegistry } from '../fixtures/journeys/shop.js';
 import type { OciRegistry } from '../fixtures/oci-registry.js';
+import { until } from '../fixtures/until.js';
 
 jest.setTimeout(300_000);
 
@@ -21,6 +23,19 @@ withBrowser('routes in the console', () => {
   let admin: Visitor;
   const ok = (line: string): string => daemon.ok(line.split(' '), { client: 'ours', env: registry.environment }).trim();
   const routes = (): string => ok('config get shop-web ingress.routes');
+  const option = (key: string): string => ok(`config get shop-web ingress.routes.${key}`);
+  const offered = (label: string): Promise<number> => admin.dialog.getByLabel(label, { exact: true }).count();
+  const unfold = (summary: string): Promise<void> => admin.dialog.getByText(summary, { exact: true }).click();
+  /** Waits until the proxy answers a visitor with this status. */
+  async function answers(status: number, servername: string, request: { path?: string; auth?: string } = {}): Promise<void> {
+    const port = Number(ok('config get ingress.https_port'));
+    const options = { host: '127.0.0.1', port, servername, headers: { host: servername }, rejectUnauthorized: false, agent: false };
+    const visit = (): Promise<number | undefined> =>
+      new Promise((resolve) => {
+        get({ ...options, ...request }, (response) => resolve(response.resume().statusCode)).on('error', () => resolve(0));
+      });
+    await until(async () => (await visit()) === status, 10_000, `status ${status} of ${servername}`, 200);
+  }
   const compose = (host: string): string => `name: shop
 services:
   web:
@@ -92,6 +107,112 @@ services:
     expect(routes()).toBe('shop.localhost:80');
   });
 
+  test('a route gets a password, which is sent as a hash and outlasts other changes', async () => {
+    const sent: string[] = [];
+    admin.page.on('request', (request) => void sent.push(request.postData() ?? ''));
+    await admin.go('/routes');
+    await admin.click('Edit shop.localhost');
+    await admin.sees('Allowed visitors');
+    await admin.click('Add user');
+    await admin.fill('User', 'ann');
+    await admin.fill('Password', 'open sesame');
+    await admin.fill('Allowed visitors', '127.0.0.0/8, nowhere');
+    await expect(admin.submit()).rejects.toThrow('is not an address');
+    await admin.fill('Allowed visitors', '127.0.0.0/8');
+    await unfold('More options');
+    await admin.fill('Response headers', 'X-Frame-Options: DENY');
+    await admin.inspect('routes-options');
+    await admin.submit();
+    const hash = option('shop.localhost.password');
+    expect(hash).toMatch(/^ann:\{SSHA256\}/);
+    expect(sent.join()).not.toContain('sesame');
+    await answers(401, 'shop.localhost');
+    await answers(200, 'shop.localhost', { auth: 'ann:open sesame' });
+    await admin.sees(/^Password$/);
+
+    await admin.click('Edit shop.localhost');
+    await admin.sees('Allowed visitors');
+    await admin.fill('Response headers', '');
+    expect(await admin.dialog.innerHTML()).not.toContain('SSHA256');
+    await admin.click('Pass TLS through');
+    await admin.sees('This removes: Passwords');
+    expect([await offered('Response headers'), await offered('Port for plain HTTP')]).toEqual([0, 1]);
+    await admin.click('Serve');
+    await admin.submit();
+    await admin.click('Add route');
+    await admin.select('Instance', 'shop-web');
+    await admin.fill('Route', 'shop.localhost:80');
+    await admin.sees('keeps its other options');
+    await admin.submit();
+    expect(['password', 'allow', 'headers'].map((name) => option(`shop.localhost.${name}`))).toEqual([hash, '127.0.0.0/8', '']);
+  });
+
+  test("the checks show a real request, and the log shows a visitor's path as text", async () => {
+    await answers(401, 'shop.localhost', { path: '/<img/src=x>?token=hidden' });
+    await admin.click('Checks of shop.localhost');
+    await admin.sees(/^Request$/);
+    await admin.click('Done');
+    await admin.click('Log of shop.localhost');
+    await admin.sees('/<img/src=x>');
+    expect([await admin.dialog.locator('img').count(), await admin.dialog.getByText('token=').count()]).toEqual([0, 0]);
+    await admin.inspect('routes-log');
+    await admin.click('Done');
+  });
+
+  test('an administrator adds, renames and removes routes of the server, and names a proxy in front', async () => {
+    const add = async (route: string, instance = 'None: an address or this console'): Promise<void> => {
+      await admin.click('Add route');
+      await admin.fill('Route', route);
+      await admin.select('Instance', instance);
+    };
+    await add('console.localhost');
+    await admin.fill('Target', 'console');
+    await admin.inspect('routes-server');
+    await admin.submit();
+    await add('ww.localhost');
+    await admin.click('Redirect');
+    expect([await offered('Target'), await offered('Protocol of the backend')]).toEqual([0, 0]);
+    await admin.fill('Redirect to', 'shop.localhost');
+    await admin.submit();
+    await admin.click('Edit ww.localhost');
+    await admin.sees('Allowed visitors');
+    await admin.fill('Route', 'www.localhost');
+    await admin.submit();
+    expect(ok('config get ingress.routes')).toBe('console.localhost,www.localhost');
+    await add('*', 'shop-web');
+    expect(await admin.dialog.getByRole('button', { name: 'Add user' }).count()).toBe(0);
+    await admin.submit();
+    for (const text of ['This console', 'Redirects to shop.localhost', 'All other names']) await admin.sees(text);
+    await admin.inspect('routes-kinds');
+    for (const name of ['*', 'console.localhost', 'www.localhost']) {
+      await admin.click(`Remove ${name}`);
+      await admin.submit();
+    }
+    expect(ok('config show')).not.toContain('ingress.routes');
+    expect([routes(), option('shop.localhost.allow')]).toEqual(['shop.localhost:80', '127.0.0.0/8']);
+    await admin.click('Proxy settings');
+    await unfold('Behind a router, a tunnel or a CDN');
+    await admin.fill('Trusted proxies in front', '192.0.2.0/24');
+    await admin.fill('Public HTTPS port', '8443');
+    await admin.inspect('routes-front');
+    await admin.submit();
+    await admin.sees('shop.localhost:8443');
+    expect(ok('config get ingress.trusted_proxies')).toBe('192.0.2.0/24');
+  });
+
+  test('a server without the extension is offered no options', async () => {
+    const isServer = ({ pathname }: URL): boolean => pathname === '/1.0';
+    const server = ok('query /1.0').replace('"x_route_options"', '"x_other"');
+    await admin.page.route(isServer, (route) => route.fulfill({ json: { type: 'sync', status_code: 200, metadata: JSON.parse(server) } }));
+    await admin.go('/routes');
+    await admin.sees('shop.localhost');
+    expect(await admin.page.getByRole('button', { name: /^(Edit|Log of) / }).count()).toBe(0);
+    await admin.click('Add route');
+    await admin.select('Instance', 'shop-web');
+    expect(await admin.dialog.innerText()).not.toMatch(/Allowed visitors|More options|None: an address/);
+    await admin.page.unroute(isServer);
+  });
+
   test('a certificate is uploaded and deleted, and the CA is downloaded', async () => {
     const { certificate, key } = selfSignedCertificate({ commonName: 'shop', usage: 'server', dnsNames: ['shop.localhost'] });
     await admin.go('/routes/certificates');
@@ -144,6 +265,9 @@ services:
     await tenant.sees('No routes');
     await tenant.sees('Hosts must be in club.localhost');
     expect(await tenant.page.getByRole('button', { name: /proxy|Grant/i }).count()).toBe(0);
+    await tenant.click('Add route');
+    await tenant.sees('Allowed visitors');
+    expect(await tenant.dialog.getByRole('option').allInnerTexts()).not.toContain('None: an address or this console');
     await tenant.go('/create-instance?project=club');
     await tenant.fill('Route', 'https://www.club.localhost:3000');
     await tenant.page.getByText('ingress.routes=www.club.localhost:3000').waitFor({ state: 'attached' });

@@ -10,6 +10,15 @@ const OF_PASSTHROUGH: readonly RouteOptionName[] = ['http_port', 'proxy_protocol
 const WITH_PASSTHROUGH: readonly RouteOptionName[] = ['passthrough', 'allow', 'shared', 'to', ...OF_PASSTHROUGH];
 const WITHOUT_REDIRECT: readonly RouteOptionName[] = ['backend', 'strip_path', 'to'];
 
+/** Whether an option can have an effect beside the route's `passthrough`, `redirect` and `to`. A form offers only those. */
+export function fitsRoute(name: RouteOptionName, route: Omit<RouteSpec, 'port'>, owner: RouteOwner): boolean {
+  const { redirect, to } = route.options ?? {};
+  if (name === (owner === 'server' ? 'shared' : 'to') || (name === 'backend' && to === CONSOLE_TARGET)) return false;
+  if (isPassthrough(route)) return WITH_PASSTHROUGH.includes(name);
+  if (OF_PASSTHROUGH.includes(name) || (redirect !== undefined && WITHOUT_REDIRECT.includes(name))) return false;
+  return name !== 'strip_path' || route.path !== '/';
+}
+
 function passthroughProblem(route: RouteSpec, all: readonly RouteSpec[]): string | undefined {
   const given = givenOptions(route.options);
   if (!isPassthrough(route)) {

@@ -11,6 +11,7 @@ import { assignments, incus } from '../../text/commands.js';
 import { Button } from '../../ui/button.js';
 import { FormDialog, openDialog } from '../../ui/dialog.js';
 import { Notice } from '../../ui/notice.js';
+import { useHasOptions } from './ingress.js';
 
 const HINTS: ConfigMap = {
   'ingress.address': '“::” is every address of each server. Without any address, the proxy is off.',
@@ -19,6 +20,13 @@ const HINTS: ConfigMap = {
   'ingress.https_port': '',
   'acme.agree_tos': 'Public names then get certificates by ACME, by default from Let’s Encrypt.',
   'acme.email': 'For the account at that CA.',
+  'ingress.private_visitors': 'Names such as nas.lan refuse public addresses, unless their route allows them.',
+};
+const FRONT_HINTS: ConfigMap = {
+  'ingress.trusted_proxies': 'Addresses and subnets of a tunnel or CDN, separated by commas. They may name the visitor’s address.',
+  'ingress.proxy_protocol': 'Instead of the header X-Forwarded-For.',
+  'ingress.public_http_port': 'If a router forwards a different port to the HTTP port.',
+  'ingress.public_https_port': 'The same for HTTPS. Links and redirects have this port.',
 };
 
 /** Undefined unless the user may change it. */
@@ -46,9 +54,13 @@ export function ProxyOffNotice({ isOff = false }: { readonly isOff?: boolean | u
 function ProxyDialog({ config }: { readonly config: ConfigMap }): ReactNode {
   const { server_clustered: isClustered } = useSession().server.environment;
   const isOff = ingressSettings(config) === undefined;
-  const names = Object.keys(HINTS).filter((name) => name !== 'ingress.floating_address' || isClustered || name in config);
+  const hasOptions = useHasOptions();
+  const names = Object.keys(HINTS)
+    .filter((name) => name !== 'ingress.floating_address' || isClustered || name in config)
+    .filter((name) => name !== 'ingress.private_visitors' || hasOptions);
+  const front = Object.keys(FRONT_HINTS);
   const [value, setValue] = useState<ConfigMap>(isOff ? { ...config, 'ingress.address': '::' } : config);
-  const changes = changedKeys(config, Object.fromEntries(names.map((name) => [name, value[name] ?? ''])));
+  const changes = changedKeys(config, Object.fromEntries([...names, ...front].map((name) => [name, value[name] ?? ''])));
   return (
     <FormDialog
       title={isOff ? 'Turn on the proxy' : 'Proxy settings'}
@@ -60,6 +72,12 @@ function ProxyDialog({ config }: { readonly config: ConfigMap }): ReactNode {
     >
       <p>The proxy serves the routes of all projects, to all who reach these addresses.</p>
       <KeyFields source={{ entity: 'server' }} names={names} hints={HINTS} value={value} onChange={setValue} />
+      {hasOptions && (
+        <details className="route-more" open={front.some((name) => name in config) || undefined}>
+          <summary>Behind a router, a tunnel or a CDN</summary>
+          <KeyFields source={{ entity: 'server' }} names={front} hints={FRONT_HINTS} value={value} onChange={setValue} />
+        </details>
+      )}
     </FormDialog>
   );
 }

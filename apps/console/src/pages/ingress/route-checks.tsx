@@ -1,40 +1,22 @@
-import { Trash2 } from 'lucide-react';
 import type { ReactNode } from 'react';
 import type { Route, RouteCheck } from '@incus/api/ingress/route.js';
-import { useMay } from '../../api/session.js';
+import { appendQuery } from '@incus/client/calls.js';
+import { useApi } from '../../api/queries.js';
 import { forConsole } from '../../text/messages.js';
-import { Button } from '../../ui/button.js';
 import { CodeBlock } from '../../ui/command.js';
-import { Dialog, openDialog } from '../../ui/dialog.js';
+import { Dialog } from '../../ui/dialog.js';
 import { Loaded } from '../../ui/notice.js';
 import { RemedyActions } from '../../ui/remedy-actions.js';
 import { Facts } from '../../ui/values.js';
-import { useRoutes } from './ingress.js';
-import { RemoveRoute } from './route-dialogs.js';
 import { CheckStatus } from './route-values.js';
 
-/** @param instances Those whose page shows the route. */
-export function RouteButtons({ route, instances }: { readonly route: Route; readonly instances?: readonly string[] }): ReactNode {
-  const mayRemove = useMay(instances?.length === 1 ? `instance/${instances[0]}` : undefined, route.project)('instance', 'can_edit');
-  const remove = (): void => openDialog(<RemoveRoute route={route} instances={instances} />);
-  return (
-    <span className="route-buttons">
-      <Button
-        isSmall
-        aria-label={`Checks of ${route.name}`}
-        onClick={() => openDialog(<RouteChecks name={route.name} project={route.project} />)}
-      >
-        Checks
-      </Button>
-      {mayRemove && <Button isSmall tone="quiet" icon={Trash2} aria-label={`Remove ${route.name}`} onClick={remove} />}
-    </span>
-  );
-}
+/** Each reading sends a request to the backend. */
+const CHECK_MS = 5000;
 
-function RouteChecks({ name, project }: Pick<Route, 'name' | 'project'>): ReactNode {
+export function RouteChecks({ name, project }: Pick<Route, 'name' | 'project'>): ReactNode {
   return (
     <Dialog title={name} isWide>
-      <Loaded query={useRoutes(project)}>
+      <Loaded query={useApi<Route[]>(appendQuery('/1.0/x-routes', { project, route: name }), { everyMs: CHECK_MS })}>
         {(routes) => {
           const checks = routes.find((route) => route.name === name)?.checks;
           if (checks === undefined) return <p>This route was removed.</p>;
@@ -43,6 +25,7 @@ function RouteChecks({ name, project }: Pick<Route, 'name' | 'project'>): ReactN
             DNS: <Check {...checks.dns} />,
             Certificate: <Check {...checks.certificate} />,
             Backend: <Check {...checks.backend} />,
+            Request: checks.request && <Check {...checks.request} />,
           };
           return <Facts facts={facts} />;
         }}

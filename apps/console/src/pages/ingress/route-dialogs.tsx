@@ -1,21 +1,42 @@
 import { Plus } from 'lucide-react';
 import { type ReactNode, useState } from 'react';
-import { routeName, routesExcept } from '@incus/api/ingress/route-config.js';
+import { routeName, routesExcept, type RouteSpec } from '@incus/api/ingress/route-config.js';
+import { givenOptions, mergedOptions, ROUTE_OPTIONS } from '@incus/api/ingress/route-options.js';
 import type { Route } from '@incus/api/ingress/route.js';
 import { parseTypedRoute } from '@incus/client/typed-route.js';
 import { useInstanceSummaries } from '../../api/instance-summaries.js';
-import { useSession } from '../../api/session.js';
+import { useMay, useSession } from '../../api/session.js';
 import { incus, projectFlag } from '../../text/commands.js';
 import { Button } from '../../ui/button.js';
 import { ConfirmDialog, FormDialog, openDialog } from '../../ui/dialog.js';
 import { Select, type Valued } from '../../ui/fields.js';
 import { Loaded, Notice } from '../../ui/notice.js';
-import { changeRoutes, useRoutes } from './ingress.js';
+import { changeRoutes, holderNames, holdersOf, readRoutes, SERVER, useHasOptions, useRoutes } from './ingress.js';
+import { OptionFields } from './option-fields.js';
+import { changedOptions, draftOf, NEW_DRAFT, offeredOptions, optionFlags, optionsOf, placeOf, withHashes } from './route-draft.js';
 import { RouteField } from './route-field.js';
 
 interface Among {
   /** Undefined: all of the project. */
   readonly instances?: readonly string[];
+}
+
+interface Held {
+  readonly route: Route;
+  readonly holders: readonly string[];
+}
+
+const ABOUT = 'A host name, an optional path, and the port of the backend.';
+/** No instance can have this name. */
+const UNCHOSEN = '?';
+
+const routeCommand = (verb: string, project: string, holder: string, ...words: readonly string[]): string =>
+  incus('route', verb, holder !== SERVER && holder, words, projectFlag(project));
+
+function requireRoute(text: string): RouteSpec {
+  const route = parseTypedRoute(text);
+  if (typeof route === 'string') throw new Error(route);
+  return route;
 }
 
 export const AddRouteButton = ({ instances }: Among): ReactNode => (
@@ -30,55 +51,135 @@ export const AddRouteButton = ({ instances }: Among): ReactNode => (
 
 function AddRoute({ instances }: Among): ReactNode {
   const { project } = useSession();
+  const hasOptions = useHasOptions();
   const only = instances?.length === 1 ? instances[0] : undefined;
-  const [instance, setInstance] = useState(only ?? '');
-  const [text, setText] = useState('');
-  const route = parseTypedRoute(text);
-  const same = useRoutes(project).data?.find(({ name }) => typeof route !== 'string' && name === routeName(route));
-  const others = same?.backends.map((backend) => backend.instance).filter((name) => name !== instance) ?? [];
+  const [holder, setHolder] = useState(only ?? UNCHOSEN);
+  const [draft, setDraft] = useState(NEW_DRAFT);
+  const owner = holder === SERVER ? 'server' : 'instance';
+  const options = optionsOf(draft, owner);
+  const name = routeName(placeOf(draft));
+  const same = useRoutes(project).data?.find((one) => one.name === name);
+  const holders = same === undefined ? [] : holdersOf(same, undefined);
+  const others = holders.filter((one) => one !== holder);
   const add = async (): Promise<void> => {
-    if (typeof route === 'string') throw new Error(route);
-    await changeRoutes(project, instance, (routes) => [...routesExcept(routes, [route]), route]);
+    const [route, given] = [requireRoute(draft.text), await withHashes(options, name)];
+    await changeRoutes(project, holder, (routes) => [
+      ...routesExcept(routes, [route]),
+      { ...route, options: { ...routes.find((one) => routeName(one) === name)?.options, ...given } },
+    ]);
   };
   return (
     <FormDialog
       title={only === undefined ? 'Add a route' : `Add a route to ${only}`}
       submitLabel="Add"
-      isIncomplete={instance === ''}
-      command={incus('route', 'add', instance || 'INSTANCE', text.trim() || 'HOST', projectFlag(project))}
+      isIncomplete={holder === UNCHOSEN}
+      command={routeCommand(
+        'add',
+        project,
+        holder === UNCHOSEN ? 'INSTANCE' : holder,
+        draft.text.trim() || 'HOST',
+        ...optionFlags(options),
+      )}
       onSubmit={add}
     >
-      <RouteField value={text} onChange={setText} required autoFocus />
-      {only === undefined && <InstanceChoice instances={instances} value={instance} onChange={setInstance} />}
-      {others.length > 0 && <Notice>The instance will share the requests of this route with {others.join(', ')}.</Notice>}
+      <RouteField
+        about={hasOptions ? ABOUT : undefined}
+        value={draft.text}
+        onChange={(text) => setDraft({ ...draft, text })}
+        required
+        autoFocus
+      />
+      {only === undefined && <HolderChoice instances={instances} value={holder} onChange={setHolder} />}
+      {others.length > 0 && <Notice>It will share the requests of this route with {holderNames(others)}.</Notice>}
+      {hasOptions && holders.includes(holder) && <Notice>This route exists already, and keeps its other options.</Notice>}
+      {hasOptions && <OptionFields owner={owner} value={draft} onChange={setDraft} />}
     </FormDialog>
   );
 }
 
-function InstanceChoice({ instances, ...field }: Among & Valued<string>): ReactNode {
+function HolderChoice({ instances, ...field }: Among & Valued<string>): ReactNode {
+  const { project } = useSession();
+  const [hasOptions, may] = [useHasOptions(), useMay()];
+  // The routes of the server are listed in the default project.
+  const offersServer = hasOptions && may('server', 'can_edit') && instances === undefined && project === 'default';
+  const first = [
+    { value: UNCHOSEN, label: 'Choose one' },
+    ...(offersServer ? [{ value: SERVER, label: 'None: an address or this console' }] : []),
+  ];
   return (
-    <Loaded query={useInstanceSummaries(useSession().project)}>
-      {(all) => (
-        <Select label="Instance" options={[{ value: '', label: 'Choose one' }, ...(instances ?? all.map(({ name }) => name))]} {...field} />
-      )}
+    <Loaded query={useInstanceSummaries(project)}>
+      {(all) => <Select label="Instance" options={[...first, ...(instances ?? all.map(({ name }) => name))]} {...field} />}
     </Loaded>
   );
 }
 
-export function RemoveRoute({ route: { name, url, project, backends }, instances }: { readonly route: Route } & Among): ReactNode {
-  const holders = backends.map(({ instance }) => instance).filter((instance) => instances?.includes(instance) ?? true);
+export async function openEditRoute(route: Route, holders: readonly string[]): Promise<void> {
+  const all = await Promise.all(holders.map((holder) => readRoutes(route.project, holder)));
+  const sharers = all.flat().filter((one) => routeName(one) === route.name);
+  if (sharers[0] === undefined) throw new Error(`Route "${route.name}" was removed`);
+  openDialog(<EditRoute route={route} holders={holders} stored={{ ...sharers[0], options: mergedOptions(sharers) }} />);
+}
+
+/** Each holder gets only what the user has changed. */
+function EditRoute({ route: { name, project }, holders, stored }: Held & { readonly stored: RouteSpec }): ReactNode {
+  const [draft, setDraft] = useState(draftOf(stored));
+  const owner = holders.includes(SERVER) ? 'server' : 'instance';
+  const options = optionsOf(draft, owner);
+  const changes = changedOptions(stored.options ?? {}, options);
+  const offered = [...offeredOptions(draft, owner), 'passthrough'];
+  const dropped = givenOptions(stored.options).filter((one) => !offered.includes(one));
+  const isRenamed = routeName(placeOf(draft)) !== name;
+  const save = async (): Promise<void> => {
+    const [{ host, path, port }, given] = [requireRoute(draft.text), await withHashes(changes, routeName(placeOf(draft)))];
+    const edited = (one: RouteSpec): RouteSpec => ({
+      host,
+      path,
+      port: port === stored.port ? one.port : port,
+      options: { ...one.options, ...given },
+    });
+    for (const holder of holders)
+      await changeRoutes(project, holder, (routes) => {
+        if (!routes.some((one) => routeName(one) === name)) throw new Error(`Route "${name}" was removed from ${holderNames([holder])}`);
+        return routes.map((one) => (routeName(one) === name ? edited(one) : one));
+      });
+  };
+  const commandsOf = (holder: string): string[] => [
+    routeCommand('add', project, holder, draft.text.trim() || 'HOST', ...optionFlags(isRenamed ? options : changes)),
+    ...(isRenamed ? [routeCommand('remove', project, holder, name)] : []),
+  ];
+  return (
+    <FormDialog
+      title={`Edit ${name}`}
+      submitLabel="Save"
+      isIncomplete={draft.text === draftOf(stored).text && Object.keys(changes).length === 0}
+      command={holders.flatMap(commandsOf)}
+      onSubmit={save}
+    >
+      <RouteField about={ABOUT} value={draft.text} onChange={(text) => setDraft({ ...draft, text })} required />
+      <OptionFields owner={owner} value={draft} onChange={setDraft} />
+      {dropped.length > 0 && <Notice tone="warning">This removes: {dropped.map((one) => ROUTE_OPTIONS[one].label).join(', ')}.</Notice>}
+      {owner === 'instance' && (
+        <p className="hint">This changes {holderNames(holders)}. What the file of a stack says returns with its next deployment.</p>
+      )}
+    </FormDialog>
+  );
+}
+
+export function RemoveRoute({ route: { name, url, project }, holders }: Held): ReactNode {
   const remove = async (): Promise<void> => {
-    for (const instance of holders) await changeRoutes(project, instance, (routes) => routes.filter((route) => routeName(route) !== name));
+    for (const holder of holders) await changeRoutes(project, holder, (routes) => routes.filter((route) => routeName(route) !== name));
   };
   return (
     <ConfirmDialog
       title={`Remove ${name}`}
       submitLabel="Remove"
-      loses={[`access to ${holders.join(', ')} at ${url}`]}
-      command={holders.map((instance) => incus('route', 'remove', instance, name, projectFlag(project)))}
+      loses={[holders.includes(SERVER) ? `the route at ${url}` : `access to ${holders.join(', ')} at ${url}`]}
+      command={holders.map((holder) => routeCommand('remove', project, holder, name))}
       onSubmit={remove}
     >
-      <p className="muted">A route that is written in the file of a stack returns with the next deployment.</p>
+      {!holders.includes(SERVER) && (
+        <p className="muted">A route that is written in the file of a stack returns with the next deployment.</p>
+      )}
     </ConfirmDialog>
   );
 }

@@ -7,8 +7,14 @@ import { grantText, useProject } from './ingress.js';
 
 const HINT = 'A host name for HTTPS, an optional path, and the port on which the instance serves plain HTTP.';
 
-export function RouteField(props: Valued<string> & { readonly required?: boolean; readonly autoFocus?: boolean }): ReactNode {
+interface RouteFieldProps extends Valued<string> {
+  readonly about?: string | undefined;
+  readonly required?: boolean;
+  readonly autoFocus?: boolean;
+}
+
+export function RouteField({ about = HINT, ...props }: RouteFieldProps): ReactNode {
   const project = useProject(useSession().project);
-  const hint = project && isRestrictedProject(project.config) ? `${HINT} ${grantText(project)}` : HINT;
+  const hint = project && isRestrictedProject(project.config) ? `${about} ${grantText(project)}` : about;
   return <TextField label="Route" field={ROUTES_KEY} placeholder="shop.example.com:3000" hint={hint} {...props} />;
 }

@@ -3,9 +3,9 @@ import { useSession } from '../../api/session.js';
 import { Loaded } from '../../ui/notice.js';
 import { Card } from '../../ui/page.js';
 import { useRoutes } from './ingress.js';
-import { RouteButtons } from './route-checks.js';
+import { RouteButtons } from './route-buttons.js';
 import { AddRouteButton } from './route-dialogs.js';
-import { CheckStatus, RouteLink, RouteProblem } from './route-values.js';
+import { CheckStatus, RouteBadges, RouteLink, RouteProblem } from './route-values.js';
 
 interface RoutesCardProps {
   /** One instance, or the services of a stack. */
@@ -33,11 +33,13 @@ function RouteLines({ instances }: Pick<RoutesCardProps, 'instances'>): ReactNod
           .filter(({ backends }) => backends.some(({ instance }) => instances.includes(instance)))
           .map((route) => (
             <div key={route.name}>
+              <RouteLink url={route.url} />
+              {route.options?.redirect && <div className="route-link muted">Redirects to {route.options.redirect}</div>}
+              <RouteBadges route={route} />
               <div className="route-line">
-                <RouteLink url={route.url} />
+                <CheckStatus status={route.status} />
                 <RouteButtons route={route} instances={instances} />
               </div>
-              <CheckStatus status={route.status} />
               <RouteProblem route={route} />
             </div>
           ))
