@@ -229,6 +229,20 @@ export function stockDaemon70(cache, say = console.log) {
 }
 
 /**
+ * Unpacks a lego with more DNS providers than that of Debian 12 and 13. It needs only libc, and bookworm's is new enough.
+ * @param {string} cache
+ * @param {Say} say
+ * @returns {boolean} Whether it is there.
+ */
+export function newerLego(cache, say = console.log) {
+  const root = join(cache, 'newer-lego');
+  if (existsSync(join(root, 'usr/bin/lego'))) return true;
+  if (!isRoot() || !['bookworm', 'trixie'].includes(codename())) return false;
+  say('Fetching lego from trixie-backports (unpacked beside the tests, not installed)');
+  return unpack(['lego'], { root, state: join(cache, 'newer-lego-apt'), suites: ['trixie-backports'] }, say);
+}
+
+/**
  * Unpacks sshd and rclone, which serve backup repositories to the tests. Installed, sshd would be a service of this host.
  * @param {string} cache
  * @param {Say} say

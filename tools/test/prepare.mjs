@@ -12,6 +12,7 @@ import {
   ensureSubordinateIds,
   isDebian,
   newerHaproxy,
+  newerLego,
   newerQemu,
   stockClient70,
   stockDaemon70,
@@ -75,6 +76,9 @@ const STEPS = {
   },
   'backup servers'() {
     return { unavailable: isDebian() && backupServers(cache, say) ? [] : ['the backups over SFTP and REST (no packages for this host)'] };
+  },
+  'newer lego'() {
+    return { unavailable: isDebian() && newerLego(cache, say) ? [] : ['the test of a newer lego (no package for this host)'] };
   },
   'stack servers'() {
     return {

@@ -77,7 +77,16 @@ const WITH_SCREENSHOTS = { INCUS_TEST_SCREENSHOTS: '.build/screenshots' };
 
 const BUILT = ['npm packages', 'container packages', 'build'];
 const HOST = [...BUILT, 'types', 'restic', 'container image', 'VM image'];
-const FOR_RELEASE = ['Debian VM image', 'Docker image', 'git and npm image', 'Ansible', 'S3 server', 'backup servers', 'stock daemon 7.0'];
+const FOR_RELEASE = [
+  'Debian VM image',
+  'Docker image',
+  'git and npm image',
+  'Ansible',
+  'S3 server',
+  'backup servers',
+  'stock daemon 7.0',
+  'newer lego',
+];
 
 /** @type {(...args: string[]) => string[]} */
 const script = (...args) => ['npm', 'run', '--silent', ...args];
@@ -165,7 +174,7 @@ export const SUITES = [
   { name: 'simulation/machines', tier: 'test', tests: ['test/simulation/machines/machines.'], needs: BUILT, fillsWaits: true },
   { name: 'simulation', tier: 'test', tests: ['test/simulation/'], needs: BUILT },
 
-  forRelease('acme', 'acme.', daemon('cluster/acme/'), drivers('acme/')),
+  forRelease('acme', 'acme. acme-providers.', daemon('cluster/acme/ ingress/certificates/'), drivers('acme/')),
   forRelease(
     'applications',
     'application-containers. compose. docker-inside. docker-probe. health-checks.',

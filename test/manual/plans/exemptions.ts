@@ -79,6 +79,11 @@ export const EXEMPTIONS: readonly Exemption[] = [
   },
   { page: 'docs/access/acme.md', commands: /^incus /, reason: 'Needs a public CA. test/release/acme.test.ts runs against a local one' },
   {
+    page: 'docs/access/acme.md',
+    commands: /^(?!incus )/,
+    reason: 'Needs a download from GitHub, or Cloudflare. test/release/acme-providers.test.ts runs the hook against a mock',
+  },
+  {
     page: 'docs/instances/instance-settings.md',
     commands: /aws:|lxcfs|nvidia| gpu|admin doctor|instances\.tpm/,
     reason: 'Needs lists of instance types, LXCFS, an NVIDIA card or a CA. test/release/instance-settings.test.ts has stand-ins',

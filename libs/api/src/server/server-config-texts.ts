@@ -13,7 +13,7 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'acme.eab.kid': 'Key ID for external account binding.',
   'acme.email': 'E-mail address of the account at the ACME CA.',
   'acme.http.port': 'Address and port at which each member answers `HTTP-01` during an order.',
-  'acme.provider': 'The DNS provider of lego for `DNS-01`.',
+  'acme.provider': 'The [DNS provider](../access/acme.md#dns-providers) of lego for `DNS-01`.',
   'acme.provider.environment': 'Environment of lego, such as the credentials of the DNS provider: one `NAME=VALUE` on each line.',
   'acme.provider.resolvers': 'DNS servers, separated by commas, that lego asks during `DNS-01`.',
 

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { Fault, messageOf } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { type Confinement, pathsIn } from '../host/programs/confinement.js';
 import { type ProcessResult, run } from '../host/programs/process.js';
 import { mkdir, readdir, readFile, rm } from '../host/lanes/files.js';
@@ -34,6 +35,17 @@ export const ORDER_MS = 30 * 60_000;
 const SECRET_LENGTH_MIN = 6;
 const CAUSE_LENGTH_MAX = 1000;
 
+export const NO_LEGO = 'lego is not installed';
+const NO_PROVIDER = 'lego does not have the DNS provider';
+export const PROVIDER_ADVICE = `Check the name. Debian's lego lacks Cloudflare and others, even if it lists them: put lego's own release into /usr/local/bin, or use the provider "exec". See "DNS providers" in the manual of ACME`;
+
+export const missingProviderText = (provider: string): string => `${NO_PROVIDER} ${quote(provider)}`;
+/** @param error Of {@link orderCertificate}. */
+export const isMissingProvider = (error: string): boolean => error.startsWith(NO_PROVIDER);
+/** @param output Of lego. An error of the CA may quote anybody's DNS record. */
+export const isUnknownProvider = (output: string): boolean =>
+  output.includes('unrecognized DNS provider') && !output.includes('acme:error');
+
 export const accountName = ({ caUrl, email, eab }: Order): string =>
   createHash('sha256')
     .update(JSON.stringify([caUrl, email, eab?.kid]))
@@ -53,6 +65,8 @@ export async function orderCertificate(order: Order, directory: string, signal: 
     const { exitCode, stdout, stderr } = await runLego(order, path, signal);
     if (exitCode === 0) return await readPair(issued);
     const cause = lastWords(withoutSecrets(`${errorsIn(stdout)}\n${stderr}`, order));
+    if (order.challenge.type === 'dns' && isUnknownProvider(cause))
+      throw new Fault('internal', missingProviderText(order.challenge.provider));
     // The next order registers again.
     if (/acme:error:(\w+)/.exec(cause)?.[1] === 'accountDoesNotExist') await rm(path, { recursive: true, force: true });
     throw new Fault('internal', `lego failed with exit status ${exitCode}: ${cause}`);
@@ -63,10 +77,7 @@ export async function orderCertificate(order: Order, directory: string, signal: 
 
 async function runLego(order: Order, path: string, signal: AbortSignal): Promise<ProcessResult> {
   try {
-    // Debian's builds report the version "dev", so only the help tells what they take.
-    const asking = { signal, confinement: { user: 'lego' } } as const;
-    const helps = [await run(['lego', '--help'], asking), await run(['lego', 'run', '--help'], asking)];
-    const { args, env } = legoCommand(order, path, { global: helps[0]?.stdout ?? '', run: helps[1]?.stdout ?? '' });
+    const { args, env } = await commandOfInstalled(order, path, signal);
     return await run(['lego', ...args], {
       env: { ...(process.env as Record<string, string>), ...env },
       cwd: path,
@@ -78,6 +89,13 @@ async function runLego(order: Order, path: string, signal: AbortSignal): Promise
     // No cause: its details have the arguments.
     throw new Fault('internal', messageOf(error));
   }
+}
+
+/** Debian's builds report the version "dev", so only the help tells what they take. */
+export async function commandOfInstalled(order: Order, path: string, signal: AbortSignal): Promise<ReturnType<typeof legoCommand>> {
+  const asking = { signal, confinement: { user: 'lego' } } as const;
+  const helps = [await run(['lego', '--help'], asking), await run(['lego', 'run', '--help'], asking)];
+  return legoCommand(order, path, { global: helps[0]?.stdout ?? '', run: helps[1]?.stdout ?? '' });
 }
 
 /** DNS providers that find credentials in root's home directory, run a vendor's program, or keep a file of their own. */

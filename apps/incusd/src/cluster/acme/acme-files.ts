@@ -24,7 +24,7 @@ interface Content {
 /** The directory `acme` of this server. `server.crt` stays as it is: it identifies the server to a cluster. */
 @Injectable()
 export class AcmeFiles {
-  private readonly directory: string;
+  readonly directory: string;
   readonly accounts: string;
   /** Has a directory for each running order of the shared account. */
   readonly orders: string;

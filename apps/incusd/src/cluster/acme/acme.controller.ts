@@ -6,10 +6,14 @@ import { raw, type Reply, sync } from '../../core/http/reply.js';
 import { PathName } from '../../core/http/request.js';
 import type { RequestOf } from '../../core/member/internal-calls.js';
 import { CHALLENGE_PATH, ChallengeResponder } from './challenge-responder.js';
+import { ProviderCheck } from './provider-check.js';
 
 @Controller()
 export class AcmeController {
-  constructor(@Inject(ChallengeResponder) private readonly responder: ChallengeResponder) {}
+  constructor(
+    @Inject(ChallengeResponder) private readonly responder: ChallengeResponder,
+    @Inject(ProviderCheck) private readonly providers: ProviderCheck,
+  ) {}
 
   @Get(`${CHALLENGE_PATH}/:token`)
   @RouteConfig({ anonymous: true })
@@ -24,6 +28,11 @@ export class AcmeController {
     if (open) return sync(await this.responder.open(member));
     this.responder.close(member);
     return sync('');
+  }
+
+  @Serves('acmeProvider')
+  async provider({ provider }: RequestOf<'acmeProvider'>): Promise<AnswerTo<'acmeProvider'>> {
+    return sync(await this.providers.lackOf(provider));
   }
 
   @Serves('acmeAnswer')

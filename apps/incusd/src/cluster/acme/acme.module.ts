@@ -6,13 +6,14 @@ import { AcmeFiles } from './acme-files.js';
 import { AcmeRenewal } from './acme-renewal.js';
 import { AcmeController } from './acme.controller.js';
 import { ChallengeResponder } from './challenge-responder.js';
+import { ProviderCheck } from './provider-check.js';
 import { ServerOrder } from './server-order.js';
 import { SharedAccount } from './shared-account.js';
 
 @Module({
   imports: [ClusterModule, ServerModule],
   controllers: [AcmeController],
-  providers: [AcmeCertificates, AcmeFiles, AcmeRenewal, ChallengeResponder, ServerOrder, SharedAccount],
+  providers: [AcmeCertificates, AcmeFiles, AcmeRenewal, ChallengeResponder, ProviderCheck, ServerOrder, SharedAccount],
   exports: [SharedAccount],
 })
 export class AcmeModule {}

@@ -3,7 +3,7 @@ import { Fault, messageOf } from '@incus/base/fault.js';
 import { ingressSettings } from '@incus/api/ingress/settings.js';
 import { globalConfigNow, serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type KeyPair, orderCertificate } from '@incus/drivers/acme/lego.js';
+import { isMissingProvider, type KeyPair, orderCertificate, PROVIDER_ADVICE } from '@incus/drivers/acme/lego.js';
 import { Log } from '../../core/log.js';
 import { StoreOf } from '../../core/store.port.js';
 import { AcmeFiles } from './acme-files.js';
@@ -30,7 +30,8 @@ export class ServerOrder {
     if (hasProxy) await this.account.prepare(order, signal);
     const attempt = (problems: readonly string[]): Promise<KeyPair> =>
       (hasProxy ? this.account.order(order, signal) : orderCertificate(order, this.files.accounts, signal)).catch((error: unknown) => {
-        throw new Fault('internal', [messageOf(error), ...problems].join('. '));
+        const advice = isMissingProvider(messageOf(error)) ? [PROVIDER_ADVICE] : [];
+        throw new Fault('internal', [messageOf(error), ...advice, ...problems].join('. '));
       });
     return order.challenge.type === 'http' ? this.responder.during(attempt) : attempt([]);
   }

@@ -288,6 +288,14 @@ export const INTERNAL_CALLS = {
     reply: json<string>(),
     isRepeatable: true,
   },
+  /** @returns What the member lacks for orders by this DNS provider. Empty: nothing, as far as it can tell. */
+  acmeProvider: {
+    method: 'POST',
+    path: '/internal/cluster/acme/provider',
+    request: z.object({ provider: text }),
+    reply: json<'program' | 'provider' | ''>(),
+    isRepeatable: true,
+  },
   /** Asked of the leader. @returns The one of `members` that a new instance with these `placement.*` keys should get. */
   claimMember: {
     method: 'POST',

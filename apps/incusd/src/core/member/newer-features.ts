@@ -395,6 +395,7 @@ export type NewerFeature = keyof typeof NEWER_FEATURES;
 export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   acmeAnswer: 22,
   acmeOrder: 22,
+  acmeProvider: 26,
   applyProxy: 25,
   awaitRelease: 23,
   blockedTraffic: 25,

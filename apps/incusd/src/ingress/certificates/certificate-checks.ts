@@ -4,9 +4,10 @@ import type { RouteCheck } from '@incus/api/ingress/route.js';
 import { ingressSettings } from '@incus/api/ingress/settings.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { isMissingProvider, NO_LEGO, PROVIDER_ADVICE } from '@incus/drivers/acme/lego.js';
 import { link } from '../../core/access/caller.js';
 import { isValidAt, type RoutedHost, hostsWithWildcards, presentChoice } from './certificate-choice.js';
-import { caProblemIn, NO_LEGO } from './order-limits.js';
+import { caProblemIn, isLackOfLego } from './order-limits.js';
 import { type DueOrder, type HostPlan, planOrders } from './order-plan.js';
 import { isPassedThrough } from '../core/route-handling.js';
 import type { RouteRows } from '../core/route-rows.js';
@@ -75,13 +76,15 @@ function troubleOf({ last, wait, isTenant, settings }: DueOrder, nowMs: number):
   if (last === undefined || last.state === 'issued' || last.settings !== settings) return isWaiting ? next : '';
   // Other errors may name the operator's zones, files and servers.
   const cause =
-    caProblemIn(last.error)?.replace(' :: ', ': ') ?? (isTenant && last.error !== NO_LEGO ? "the leader's log has the cause" : last.error);
+    caProblemIn(last.error)?.replace(' :: ', ': ') ??
+    (isTenant && !isLackOfLego(last.error) ? "the leader's log has the cause" : last.error);
   return `The last order failed: ${cause}. ${next}`;
 }
 
 function remediesOf({ host, project, order, last }: DueOrder): RemedyAction[] {
   if (last === undefined || last.state === 'issued') return [];
   if (last.error === NO_LEGO) return [{ label: 'Install lego on every member', command: 'apt install lego' }];
+  if (isMissingProvider(last.error)) return [{ label: PROVIDER_ADVICE }];
   const first = order.challenge.type === 'http' ? 'Make port 80 of the host lead to the proxy' : 'Check the settings of the DNS provider';
   const request = { method: 'POST', url: link(project, 'x-route-orders'), body: { host } } as const;
   return [{ label: first }, { label: 'Order again', command: commandIn(project, 'retry', host), request }];

@@ -1,14 +1,14 @@
 import { markMended } from '@incus/db/repositories/ingress/acme-orders.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { NO_LEGO } from '@incus/drivers/acme/lego.js';
 import { conditionsOf, NO_ADDRESS } from './order-conditions.js';
-import { NO_LEGO } from './order-limits.js';
 import type { DueOrder } from './order-plan.js';
 
 const LOOKUPS = 10;
 /** Some names have different addresses at each lookup. */
 const FAILURES_MAX = 50;
 
-/** Ends the back-off of a host whose DNS record has changed, or when lego has been installed. */
+/** Ends the back-off of a host whose DNS record has changed, or when lego has been installed or replaced. */
 export class FailedOrders {
   private orders: readonly DueOrder[] = [];
   private next = 0;

@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { OrderRecord } from '@incus/db/repositories/ingress/acme-orders.repository.js';
-import { NO_LEGO, OrderLimits, pauseAskedIn } from './order-limits.js';
+import { missingProviderText, NO_LEGO } from '@incus/drivers/acme/lego.js';
+import { OrderLimits, pauseAskedIn } from './order-limits.js';
 
 const [MINUTE, HOUR, WEEK] = [60_000, 3600_000, 7 * 24 * 3600_000];
 const NOW = Date.parse('2030-01-01T00:00:00Z');
@@ -45,7 +46,8 @@ test('attempts with wrong credentials do not delay the right ones', () => {
 });
 
 test('attempts without lego count against no limit', () => {
-  expect(waitAfter(many(200, () => ({ state: 'mended', error: NO_LEGO })))).toBe(0);
+  for (const error of [NO_LEGO, missingProviderText('cloudflare')])
+    expect(waitAfter(many(200, () => ({ state: 'mended', error })))).toBe(0);
 });
 
 test('a tenant uses up only its own orders, and new hosts leave room for renewals', () => {

@@ -1,8 +1,7 @@
 /** When the next order of a host may start. The figures stay within https://letsencrypt.org/docs/rate-limits/. */
 import { isInDomain } from '@incus/api/ingress/domains.js';
 import type { NewOrder, OrderRecord } from '@incus/db/repositories/ingress/acme-orders.repository.js';
-
-export const NO_LEGO = 'lego is not installed';
+import { isMissingProvider, NO_LEGO } from '@incus/drivers/acme/lego.js';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -32,6 +31,9 @@ interface Limit {
 
 /** An estimate without the public suffix list. */
 const registeredDomainOf = (host: string): string => /[^.]+\.(?:(?:ac|com?|edu|gov?|net?|org?)\.[a-z]{2}|[^.]+)$/.exec(host)?.[0] ?? host;
+
+/** Such an order has not reached the CA, and its error names nothing of the operator. */
+export const isLackOfLego = (error: string): boolean => error === NO_LEGO || isMissingProvider(error);
 
 /** What the CA itself has said in an error of lego. */
 export const caProblemIn = (error: string): string | undefined => /urn:ietf:params:acme:error:(\w+ :: .*?)(?:, url: .*)?$/.exec(error)?.[1];
@@ -81,7 +83,7 @@ export class OrderLimits {
   private add(order: OrderRecord): void {
     const { host, state, error, atMs, pauseMs } = order;
     this.latest.set(host, order);
-    if (error === NO_LEGO) return;
+    if (isLackOfLego(error)) return;
     // Wrong credentials of the DNS provider, for example, never reach the CA's validation.
     const isFailure = state !== 'issued' && (order.settings === this.current.settings || caProblemIn(error) !== undefined);
     const mayBeIssued = state === 'issued' || state === 'running';

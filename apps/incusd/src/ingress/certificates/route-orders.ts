@@ -4,6 +4,7 @@ import { beginOrder, endOrder, type OrderOutcome, pruneOrders } from '@incus/db/
 import { type NewRouteCertificate, putRouteCertificate } from '@incus/db/repositories/ingress/route-certificates.repository.js';
 import { listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { NO_LEGO } from '@incus/drivers/acme/lego.js';
 import { renewalMs } from '../../cluster/acme/acme-settings.js';
 import { SharedAccount } from '../../cluster/acme/shared-account.js';
 import { Log } from '../../core/log.js';
@@ -14,7 +15,7 @@ import { certificateEvent } from './certificate-event.js';
 import { readCertificateFiles } from './certificate-files.js';
 import { FailedOrders } from './failed-orders.js';
 import { conditionsOf } from './order-conditions.js';
-import { NO_LEGO, pauseAskedIn } from './order-limits.js';
+import { pauseAskedIn } from './order-limits.js';
 import type { DueOrder } from './order-plan.js';
 
 /** An order that takes longer than `slowMs` makes room for a further one. */
