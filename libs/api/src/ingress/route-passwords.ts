@@ -52,7 +52,8 @@ export const passwordsError: Check = (value) => {
   const users = routeUsersOf(value);
   if (users.length === 0 || users.length > USERS_MAX) return `A route can have 1 to ${USERS_MAX} users`;
   for (const { name, secret } of users) {
-    if (secret === '' || !/^[^\s\p{Cc}]+$/u.test(name) || byteLength(name) > 64) return 'Write USER:PASSWORD, one in each line. A user name has no spaces, and at most 64 bytes';
+    if (secret === '' || !/^[^\s\p{Cc}]+$/u.test(name) || byteLength(name) > 64)
+      return 'Write USER:PASSWORD, one in each line. A user name has no spaces, and at most 64 bytes';
     if (secret.length > 200 || /\p{Cc}/u.test(secret)) return `The password of ${quote(name)} is too long, or has a control character`;
     if (OTHER_HASH.test(secret) && parseHash(secret) === undefined)
       return `The password of ${quote(name)} is a hash that routes cannot check, such as those of htpasswd. Give the password itself`;

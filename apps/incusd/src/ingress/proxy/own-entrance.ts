@@ -4,7 +4,14 @@ import { listProxies } from '@incus/db/repositories/ingress/proxies.repository.j
 import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { LoggedRequest } from '@incus/drivers/haproxy/ingress/request-log.js';
-import { type Entrance, loopbackFor, type TrialResult, trialToken, type TriedRoute, tryRoute } from '@incus/drivers/haproxy/ingress/route-trial.js';
+import {
+  type Entrance,
+  loopbackFor,
+  type TrialResult,
+  trialToken,
+  type TriedRoute,
+  tryRoute,
+} from '@incus/drivers/haproxy/ingress/route-trial.js';
 import { absentAddresses } from '@incus/drivers/host/network/host-addresses.js';
 import { contains, parseCidr, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';

@@ -38,7 +38,8 @@ async function userWith(name: string, role: object) {
   await slice.ok('POST', '/1.0/x-auth/groups', { name, roles: [role] });
   const { token } = await slice.ok<{ token: string }>('POST', '/1.0/x-auth/tokens', { name, groups: [name] });
   const client = await slice.client(name);
-  return (method: Parameters<typeof slice.askTls>[1], url: string, body?: object) => slice.askTls(client, method, url, body, { authorization: `Bearer ${token}` });
+  return (method: Parameters<typeof slice.askTls>[1], url: string, body?: object) =>
+    slice.askTls(client, method, url, body, { authorization: `Bearer ${token}` });
 }
 
 test('a viewer sees who may log in and the log, but no password', async () => {

@@ -115,7 +115,10 @@ export class RestorePlanner {
     const policy = policyOutcome(instance, config, restored, rewind);
     const known = { ...instance.expandedConfig, ...withPresentPolicy(instance, snapshot.config, rewind) };
     // Routes of two times may not fit together. The status says that, and it blocks no data.
-    const stored = { ...withRoutes(known, []), ...Object.fromEntries(Object.entries(restored.config).filter(([key]) => key.startsWith(ROUTES_KEY))) };
+    const stored = {
+      ...withRoutes(known, []),
+      ...Object.fromEntries(Object.entries(restored.config).filter(([key]) => key.startsWith(ROUTES_KEY))),
+    };
     const origin = {
       before: instance,
       stored,

@@ -9,7 +9,15 @@ import { type Listener, listenersIn, overlaps, requireFree } from './listeners.j
 import { ProxyCertificates } from './proxy-certificates.js';
 import { PROXY_SCRIPT } from './proxy-script.js';
 import { type LoggedRequest, requestsIn } from './request-log.js';
-import { type CommonEntries, forEarlierWorker, mapChanges, type ProxiedRoute, type RouteMaps, type Target, targetText } from './route-maps.js';
+import {
+  type CommonEntries,
+  forEarlierWorker,
+  mapChanges,
+  type ProxiedRoute,
+  type RouteMaps,
+  type Target,
+  targetText,
+} from './route-maps.js';
 import { WantedMaps } from './wanted-maps.js';
 
 export interface WantedProxy extends Pick<ProxyShape, 'listeners' | 'settings' | 'members'>, CommonEntries {
