@@ -48,6 +48,16 @@ test('a password holds on both servers once the command has ended, is stored as 
   expect(await site.incus('route list -f csv -c no')).toBe(`web.lan,"allow=${CLIENT}\npassword=ann\nheaders"\n`);
 });
 
+test('an instance that joins the route gets its locks, and a path below it is told that it has none', async () => {
+  await site.incus('init app next');
+  await site.incus('route add next web.lan --no-wait');
+  expect(await site.incus('config get next ingress.routes.web.lan.password')).toMatch(/^ann:\{SSHA256\}/);
+  await site.incus('delete next');
+  const { stderr } = site.mesh.pair.member('m1').incus(['route', 'add', 'web', 'web.lan/open'], { client: 'ours' });
+  expect(stderr).toContain('web.lan has --password, and this route has not');
+  await site.incus('route remove web web.lan/open');
+});
+
 test('the check sends a request through each server, past the locks', async () => {
   await until(async () => (await routeOf('web.lan'))?.checks.backend.status === 'ok', 10_000, 'the report of the backend');
   expect((await routeOf('web.lan'))?.checks.request).toEqual({

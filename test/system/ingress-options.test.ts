@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { appendFileSync } from 'node:fs';
 import { createServer, type IncomingHttpHeaders, type IncomingMessage, type ServerResponse } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
-import { createServer as createTlsServer, request, type RequestOptions } from 'node:https';
+import { Agent, createServer as createTlsServer, request, type RequestOptions } from 'node:https';
 import { connect, createServer as createTcpServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
@@ -67,10 +67,10 @@ describe.each([
   });
 
   test('a password is asked for, and the backend does not get it', async () => {
-    await serve({ users: [ANN] });
+    await serve({ users: [ANN], headers: [['x-own', '1']] });
     expect(await bed.visit(`https://${HOST}/`)).toMatchObject({
       status: 401,
-      headers: { 'www-authenticate': expect.stringMatching(/^Basic /) },
+      headers: { 'www-authenticate': expect.stringMatching(/^Basic /), 'x-own': '1' },
     });
     expect(await Promise.all(['änn:wrong', 'bob:sé:cret', 'änn:', ':'].map((auth) => statusOf('/', { auth })))).toEqual([
       401, 401, 401, 401,
@@ -102,6 +102,12 @@ describe.each([
       headers: { location: 'https://b.test//x?a=%0d', 'strict-transport-security': 'max-age=1' },
     });
     expect((await bed.visit(`https://${HOST}/old/y`)).headers.location).toBe('http://c.test:81/new/y');
+    await serve(
+      { targets: [], redirect: 'https://b.test/page.html' },
+      { name: 'b.site.test', targets: [], redirect: 'https://b.test/in/' },
+    );
+    const answers = await Promise.all([`${HOST}/`, 'b.site.test/', 'b.site.test/x'].map((url) => bed.visit(`https://${url}`)));
+    expect(answers.map((one) => one.headers.location)).toEqual(['https://b.test/page.html', 'https://b.test/in/', 'https://b.test/in/x']);
   });
 
   test('a stripped path is gone for the backend, and back in its redirects', async () => {
@@ -173,10 +179,11 @@ describe.each([
   });
 
   test('a trial passes the locks of its own route, is not counted, and tells what is wrong', async () => {
-    await serve({ name: 't.site.test', users: [ANN], visitors: ['192.0.2.1'] }, { name: 'closed.site.test', targets: [TLS_APP] });
+    await serve({ name: 't.site.test', users: [ANN], visitors: ['192.0.2.1'] }, { name: 'closed.site.test', targets: [at(1)] });
     const tried = (host: string, path: string, tokenOf = host) => tryRoute(bed.entranceFor(tokenOf), { host, path, isPassthrough: false });
     expect(await tried('t.site.test', '/')).toEqual({ outcome: 'answered', status: 200 });
     expect(await tried('t.site.test', '/broken')).toEqual({ outcome: 'answered', status: 502 });
+    expect(await tried('closed.site.test', '/')).toEqual({ outcome: 'answered', status: 503 });
     expect(await tried('unknown.site.test', '/')).toEqual({ outcome: 'closed', status: 0 });
     expect(await bed.proxy.requestsOf(bedRouteId('t.site.test'), 10)).toEqual([]);
     expect(await tried('t.site.test', '/', 'closed.site.test')).toEqual({ outcome: 'answered', status: 403 });
@@ -233,6 +240,23 @@ test('the name in a handshake cannot add a line to the log of a different route'
   expect(await home.proxy.requestsOf(id, 5)).toEqual([]);
 });
 
+test('the log outlasts the worker that a reload ends', async () => {
+  // No relay keeps a connection to this one.
+  const alone = new ProxyBed('127.0.74.10');
+  const paths = async () => (await alone.proxy.requestsOf(bedRouteId(HOST), 5)).map(({ path }) => path);
+  try {
+    await alone.serve([{ name: HOST, targets: [APP] }]);
+    await alone.visit(`https://${HOST}/before`);
+    await until(async () => (await paths()).length === 1, 2_000, 'the log');
+    alone.settings = { publicHttpsPort: 444 };
+    await alone.serve([{ name: HOST, targets: [APP] }]);
+    await until(async () => (await alone.proxy.haproxy.api.workers()).pids.length === 1, 2_000, 'the old worker to end');
+    expect(await paths()).toEqual(['/before']);
+  } finally {
+    await alone.dispose();
+  }
+});
+
 test('a worker of an earlier release, which ignores locks, gets no target for a locked route', async () => {
   await serve({}, { name: 'open.site.test' });
   const { haproxy } = home.proxy;
@@ -250,6 +274,10 @@ test('a worker of an earlier release, which ignores locks, gets no target for a 
 
 test('a visitor who guesses passwords is stopped, and others are not', async () => {
   await serve({ users: [ANN] });
+  const withToken = { headers: { authorization: 'Bearer token' }, agent: new Agent({ keepAlive: true, maxSockets: 4 }) };
+  const refusals = await Promise.all(Array.from({ length: 110 }, () => home.visit(`https://${HOST}/`, withToken)));
+  withToken.agent.destroy();
+  expect(new Set(refusals.map(({ status }) => status))).toEqual(new Set([401]));
   const guess = async (): Promise<number> => (await home.visit(`https://${HOST}/`, { auth: 'änn:guess', ...from('127.0.76.66') })).status;
   await until(async () => (await guess()) === 429, 10_000, 'the guesses to be refused', 0);
   expect((await home.visit(`https://${HOST}/`, AS_ANN)).status).toBe(200);
@@ -260,9 +288,15 @@ test('behind a trusted proxy the visitor is the last address that is not trusted
   await serve({}, { name: 'lan.site.test', visitors: 'private' }, { name: 'here.site.test', visitors: 'local' });
   const through = (host: string, chain: string, source = FRONT) =>
     home.visit(`http://${host}/`, { ...from(source), headers: { 'x-forwarded-for': chain, 'x-forwarded-proto': 'https' } });
-  const chains = ['10.0.0.1, 203.0.113.9, 10.9.0.1', '2001:DB8::1', '203.0.113.9:4711', '10.0.0.1, unknown'];
+  const chains = ['10.0.0.1, 203.0.113.9, 10.9.0.1', '2001:DB8::1', '203.0.113.9:4711', '[2001:db8::2]:4711', '10.0.0.1, unknown'];
   const seen = await Promise.all(chains.map(async (chain) => seenIn((await through(HOST, chain)).text).headers));
-  expect(seen.map((headers) => headers['x-forwarded-for'])).toEqual(['203.0.113.9', '2001:db8::1', '203.0.113.9', '0.0.0.0']);
+  expect(seen.map((headers) => headers['x-forwarded-for'])).toEqual([
+    '203.0.113.9',
+    '2001:db8::1',
+    '203.0.113.9',
+    '2001:db8::2',
+    '0.0.0.0',
+  ]);
   expect(seen[0]?.['x-forwarded-proto']).toBe('https');
   expect((await through(HOST, '10.0.0.1', '127.0.75.2')).status).toBe(308);
   const asked = [

@@ -78,9 +78,10 @@ describe('the options of routes', () => {
     expect([await done('POST', STACK, { action: 'rollback' }), await routeKeysOf('shop')]).toEqual(['', { ...FILE, ...BY_HAND }]);
   });
 
-  test('that outlast their route block nothing, and protect it when it returns', async () => {
+  test('that outlast their route block only an open successor, and protect it when it returns', async () => {
     await deployed();
-    const moved = { [ROUTES]: 'b.test:80' };
+    expect(await apply(release('100', { [ROUTES]: 'b.test:80' }))).toContain('"ingress.routes.a.test.password" would lose its route');
+    const moved = { [ROUTES]: 'b.test:80', [`${ROUTES}.b.test.password`]: 'bob:secret' };
     expect([await apply(release('100', moved)), await apply(release('200', moved))]).toEqual(['', '']);
     expect([await done('POST', STACK, { action: 'rollback' }), await done('POST', STACK, { action: 'update' })]).toEqual(['', '']);
     expect([await apply(release('100')), await routeKeysOf('shop')]).toEqual(['', { ...FILE, ...BY_HAND }]);

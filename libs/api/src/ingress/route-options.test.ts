@@ -38,6 +38,7 @@ test.each<[RouteOptionName, string, string]>([
   ['to', '0.0.0.0', 'is not an IP address'],
   ['http_port', '0', 'is not a port'],
   ['password', 'hunter2', 'Write USER:PASSWORD'],
+  ['password', 'ann:hunter2,bob:two', 'a list of users'],
   ['password', 'ann:$apr1$hunter2$hash', 'cannot check'],
   ['password', 'ann:{SSHA256}hunter2', 'cannot check'],
 ])('%s=%j is refused', (option, value, reason) => {
@@ -63,7 +64,16 @@ test.each<[string, RouteOptions, RouteOwner, string]>([
 test('an option for a misspelled host is refused, and one whose route was removed stays', () => {
   const orphan = { [optionKey('b.lan', 'password')]: 'a:b' };
   expect(routeKeysError({ 'ingress.routes': 'a.lan', ...orphan }, {}, 'instance')).toContain('belongs to no route');
-  expect(routeKeysError({ 'ingress.routes': 'a.lan', ...orphan }, { 'ingress.routes': 'b.lan', ...orphan }, 'instance')).toBeUndefined();
+  expect(
+    routeKeysError({ 'ingress.routes': 'a.lan', ...orphan }, { 'ingress.routes': 'a.lan,b.lan', ...orphan }, 'instance'),
+  ).toBeUndefined();
+});
+
+test('a host cannot be changed so that its lock stays behind', () => {
+  const stored = configOf('a.lan', { password: 'a:b' });
+  expect(routeKeysError({ ...stored, 'ingress.routes': 'b.lan' }, stored, 'instance')).toContain('would lose its route');
+  expect(routeKeysError({ ...stored, ...configOf('b.lan', { password: 'a:b' }) }, stored, 'instance')).toBeUndefined();
+  expect(routeKeysError({ ...stored, 'ingress.routes': '' }, stored, 'instance')).toBeUndefined();
 });
 
 test('a further instance lifts no option of a shared route', () => {

@@ -156,6 +156,9 @@ export type RouteOptions = { readonly [Name in RouteOptionName]?: string };
 
 export const ROUTE_OPTION_NAMES = Object.keys(ROUTE_OPTIONS) as readonly RouteOptionName[];
 
+/** They refuse visitors. */
+export const LOCK_OPTIONS = ['allow', 'password'] as const satisfies readonly RouteOptionName[];
+
 export const isRouteOption = (name: string): name is RouteOptionName => Object.hasOwn(ROUTE_OPTIONS, name);
 
 /** For the reference of keys. */

@@ -55,6 +55,8 @@ export const passwordsError: Check = (value) => {
     if (secret === '' || !/^[^\s\p{Cc}]+$/u.test(name) || byteLength(name) > 64)
       return 'Write USER:PASSWORD, one in each line. A user name has no spaces, and at most 64 bytes';
     if (secret.length > 200 || /\p{Cc}/u.test(secret)) return `The password of ${quote(name)} is too long, or has a control character`;
+    if (/,[\w.@-]+:./.test(secret))
+      return `The password of ${quote(name)} looks like a list of users. Give each a line or a flag of its own`;
     if (OTHER_HASH.test(secret) && parseHash(secret) === undefined)
       return `The password of ${quote(name)} is a hash that routes cannot check, such as those of htpasswd. Give the password itself`;
   }

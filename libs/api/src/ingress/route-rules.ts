@@ -1,8 +1,19 @@
 /** Which routes and options fit together. */
 import type { ConfigMap } from '../values/config-map.js';
 import { quote } from '../values/go-text.js';
-import { coversHost, DEFAULT_HOST, isPassthrough, optionOfKey, routeName, ROUTES_KEY, routesOf, type RouteSpec } from './route-config.js';
-import { CONSOLE_TARGET, givenOptions, parseRedirect, type RouteOptionName } from './route-options.js';
+import {
+  coversHost,
+  DEFAULT_HOST,
+  isPassthrough,
+  optionKey,
+  optionOfKey,
+  routeName,
+  ROUTES_KEY,
+  routesExcept,
+  routesOf,
+  type RouteSpec,
+} from './route-config.js';
+import { CONSOLE_TARGET, givenOptions, LOCK_OPTIONS, parseRedirect, type RouteOptionName } from './route-options.js';
 
 export type RouteOwner = 'instance' | 'server';
 
@@ -60,6 +71,15 @@ export function routeProblem(route: RouteSpec, all: readonly RouteSpec[], owner:
   return `Route ${quote(routeName(route))}${route.host === DEFAULT_HOST ? ', which always passes TLS through,' : ''} is invalid: ${problem}`;
 }
 
+/** Whoever changes the host in the list of routes expects its lock to follow. @returns The key of that lock. */
+function lockLeftBehind(config: ConfigMap, before: readonly RouteSpec[], after: readonly RouteSpec[]): string | undefined {
+  const added = routesExcept(after, before);
+  const lacking = LOCK_OPTIONS.filter((option) => added.some(({ options }) => !options?.[option] && !options?.redirect));
+  return routesExcept(before, after)
+    .flatMap((route) => lacking.map((option) => optionKey(routeName(route), option)))
+    .find((key) => config[key]);
+}
+
 /**
  * An option for a route that does not exist is refused, because its host may be misspelled. One that outlasts its route stays.
  * @param stored The configuration before the change.
@@ -73,5 +93,8 @@ export function routeKeysError(config: ConfigMap, stored: ConfigMap, owner: Rout
   const orphan = changed.find((key) => key !== ROUTES_KEY && config[key] && !names.has(optionOfKey(key)?.name ?? ''));
   if (orphan !== undefined)
     return `The key ${quote(orphan)} belongs to no route. ${ROUTES_KEY} has ${[...names].slice(0, 5).join(', ') || 'none'}`;
+  const leftBehind = lockLeftBehind(config, routesOf(stored), routes);
+  if (leftBehind !== undefined)
+    return `The key ${quote(leftBehind)} would lose its route, and a new route is open. Set that option for the new route, or unset the key`;
   return routes.map((route) => routeProblem(route, routes, owner)).find((problem) => problem !== undefined);
 }

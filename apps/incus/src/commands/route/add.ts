@@ -1,5 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { formatRoutes, routeName, routesOf } from '@incus/api/ingress/route-config.js';
+import { ROUTE_OPTIONS_EXTENSION } from '@incus/api/ingress/route-options.js';
 import type { Route } from '@incus/api/ingress/route.js';
 import { Instances } from '@incus/client/resources/instances.js';
 import { requireRoute, type Routes } from '@incus/client/resources/routes.js';
@@ -11,6 +12,7 @@ import { withLocalTimes } from '../../output/dates.js';
 import { printHints } from '../../output/hint-lines.js';
 import { printErrorLine, printLine } from '../../output/stdio.js';
 import { defaultPort } from './default-port.js';
+import { sharedLocks, unlockedNote } from './nearby-locks.js';
 import { OPTION_FLAGS, optionsIn } from './option-flags.js';
 import { ownerAndRoute } from './route-operands.js';
 import { backendsOf, problemsOf } from './route-text.js';
@@ -27,7 +29,7 @@ export const add = command({
 The port is the one on which the instance serves. The default is the one that its OCI image exposes, or 80, and 443 for TLS.
 Instances with the same host and path share the requests. Without an instance, the route is one of the server, and needs --to or --redirect.
 
-For a route that exists, it changes the options that you give. An empty value or "=false" removes one.
+For a route that exists, it replaces the options that you give, also all passwords. An empty value or "=false" removes one.
 
 It waits up to ${WAIT_MS / 1000} seconds for the route, and prints what is not in order yet.`,
   example: `incus route add web shop.example.com
@@ -48,12 +50,15 @@ incus route add nas.example.com:5001 --to 192.168.1.10 --backend https
     const { config } = instance === '' ? await client.server() : await new Instances(client).get(instance);
     const options = await optionsIn(flags, given);
     const wanted = requireRoute(text, (typed) => defaultPort(config, { ...typed, options }));
-    const isOfServer = options.to || options.redirect || routesOf(config).some((one) => routeName(one) === routeName(wanted));
-    if (instance === '' && !isOfServer) throw new Error('Missing instance name. A route of the server needs --to or --redirect');
-    await routes.add(instance, formatRoutes([wanted]), { options });
+    const name = routeName(wanted);
+    const isNew = !routesOf(config).some((one) => routeName(one) === name);
+    if (instance === '' && isNew && !options.to && !options.redirect)
+      throw new Error('Missing instance name. A route of the server needs --to or --redirect');
+    const ofHost = isNew && (await client.hasExtension(ROUTE_OPTIONS_EXTENSION)) ? await routes.list({ route: name }) : [];
+    await routes.add(instance, formatRoutes([wanted]), { options: { ...(await sharedLocks(client, ofHost, name)), ...options } });
     if (flags['no-wait']) return;
-    const route = await awaitRoute(routes, instance, routeName(wanted));
-    if (!cli.quiet) report(cli, route);
+    const route = await awaitRoute(routes, instance, name);
+    if (!cli.quiet) report(cli, route, unlockedNote(ofHost, route));
   },
 });
 
@@ -72,8 +77,9 @@ async function awaitRoute(routes: Routes, instance: string, name: string): Promi
   }
 }
 
-function report(cli: Cli, route: Route): void {
+function report(cli: Cli, route: Route, unlocked: string | undefined): void {
   printLine(`${route.url} -> ${backendsOf(route).join(', ')}`);
+  if (unlocked !== undefined) printErrorLine(`Warning: ${unlocked}`);
   const { allow = 'any' } = route.options ?? {};
   if (allow === 'private') printErrorLine('Note: It takes only visitors with private addresses. To change that, use --allow');
   const notes = Object.values(route.checks).filter(({ status, x_actions }) => status === 'ok' && x_actions !== undefined);

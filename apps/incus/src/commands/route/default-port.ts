@@ -5,7 +5,8 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 /** For a route that was typed without a port. @param config Of its instance. */
 export function defaultPort(config: ConfigMap, route: RouteSpec): number | undefined {
   const present = routesOf(config).find((one) => routeName(one) === routeName(route));
-  if (present !== undefined) return present.port;
+  // TLS is not on port 80.
+  if (present !== undefined && !(present.port === 80 && hasTlsBackend(route))) return present.port;
   if (hasTlsBackend(route) || route.options?.redirect || route.options?.to) return undefined;
   const exposed = httpPortsOf(config[IMAGE_PORTS_KEY] ?? '');
   if (exposed.length > 1)

@@ -52,7 +52,7 @@ function redirectUrl(value: string, { httpsPort }: RoutePolicy): string {
   const to = parseRedirect(value);
   if (to === undefined) return '';
   const port = to.port ?? (to.scheme === undefined && httpsPort !== 443 ? httpsPort : undefined);
-  return `${to.scheme ?? 'https'}://${to.host}${port === undefined ? '' : `:${port}`}${to.path}`;
+  return `${to.scheme ?? 'https'}://${to.host}${port === undefined ? '' : `:${port}`}${to.path}${value.endsWith('/') ? '/' : ''}`;
 }
 
 /** The proxy never gets a password in the clear. */

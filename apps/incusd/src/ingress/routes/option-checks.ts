@@ -1,11 +1,12 @@
 /** The options of a route as its status shows them. */
 import { isPassthrough } from '@incus/api/ingress/route-config.js';
-import { givenOptions, mergedOptions, type RouteOptionName, type RouteOptions } from '@incus/api/ingress/route-options.js';
+import { givenOptions, mergedOptions, parseRedirect, type RouteOptionName, type RouteOptions } from '@incus/api/ingress/route-options.js';
 import { routeUsersOf } from '@incus/api/ingress/route-passwords.js';
 import type { RouteCheck } from '@incus/api/ingress/route.js';
 import type { RouteClaim } from '@incus/db/repositories/ingress/routes.repository.js';
 import { LOOPBACK_SUBNETS } from '@incus/drivers/haproxy/ingress/config-words.js';
 import { isPassedThrough, type RoutePolicy, visitorsOf } from '../core/route-handling.js';
+import type { RouteRows } from '../core/route-rows.js';
 
 function withoutSecrets({ password, ...options }: RouteOptions): RouteOptions {
   const users = routeUsersOf(password).map(({ name }) => name);
@@ -23,6 +24,20 @@ export function shownOptions(sharers: readonly RouteClaim[], ofHost: readonly Ro
   };
 }
 
+const REDIRECTS_MAX = 10;
+
+/** @returns A failure if the redirects of whole hosts lead back to this one. */
+export function redirectCircle(rows: Pick<RouteRows, 'claimsOf'>, { host, path }: RouteClaim): RouteCheck | undefined {
+  let at = path === '/' ? host : '';
+  for (let hops = 0; hops < REDIRECTS_MAX && at !== ''; hops++) {
+    const to = parseRedirect(mergedOptions(rows.claimsOf(at).filter((claim) => claim.path === '/')).redirect ?? '');
+    at = to?.path === '' && to.port === undefined ? to.host : '';
+    if (at === host)
+      return { status: 'failed', message: 'Its redirect leads back to it', x_actions: [{ label: 'Remove one of the redirects' }] };
+  }
+  return undefined;
+}
+
 /** @returns A warning if an instance does not get what its own options say. It names no instance, because the caller may not see all. */
 export function optionsProblem(sharers: readonly RouteClaim[], ofHost: readonly RouteClaim[]): RouteCheck | undefined {
   if (sharers.some(isPassthrough) && !isPassedThrough(ofHost)) {
@@ -33,6 +48,6 @@ export function optionsProblem(sharers: readonly RouteClaim[], ofHost: readonly 
   const differs = (name: RouteOptionName): boolean => name !== 'shared' && all.some((one) => one[name] !== all[0]?.[name]);
   const names = givenOptions(mergedOptions(sharers)).filter(differs);
   if (names.length === 0) return undefined;
-  const message = `Its instances differ in ${names.join(', ')}. For each option, the oldest instance that has it decides`;
+  const message = `Its instances differ in ${names.join(', ')}. For each option, the oldest instance that has it decides, and it ends with the last one`;
   return { status: 'warning', message, x_actions: [{ label: 'Give all instances of the route the same options' }] };
 }

@@ -67,6 +67,18 @@ test('the operator of one instance cannot change the options of a route that it 
   expect(await home.get('x-routes')).toMatchObject([{ options: { password: 'ann' } }]);
 });
 
+test('the plan of a deletion says that a shared route loses its lock', async () => {
+  await home.must('POST', 'instances', { name: 'next', source: { type: 'none' }, config: { [KEY]: SHOP } });
+  const plan = await world.slice.ok('POST', `/1.0/instances/web/x-plan?project=${home.name}`, { action: 'delete' });
+  expect(JSON.stringify(plan)).toContain('other instances serve it, without its password');
+});
+
+test('redirects that lead to each other fail', async () => {
+  const circle = { [`${KEY}.a.localhost.redirect`]: 'b.localhost', [`${KEY}.b.localhost.redirect`]: 'https://a.localhost/' };
+  expect(await set(away, 'rival', { [KEY]: 'a.localhost,b.localhost', ...circle })).toBe('');
+  expect((await away.get<Route[]>('x-routes')).map(({ checks }) => checks.backend.status)).toEqual(['failed', 'failed']);
+});
+
 test('only one project has the default route, and no restricted one', async () => {
   await world.slice.ok('PATCH', `/1.0/projects/${away.name}`, {
     config: { restricted: 'true', 'restricted.ingress.domains': 'team.test' },

@@ -35,9 +35,14 @@ function through(results: readonly MemberResult[]): string {
 
 function remediesOf({ name, project, backends, options = {} }: Route, { outcome, status }: TrialResult): RemedyAction[] {
   const owner = backends.slice(0, 1).flatMap(({ instance }) => instance || []);
-  const maySpeakTls = outcome === 'needs-tls' || (status === 502 && !options.backend && options.to !== CONSOLE_TARGET);
-  const useTls = { label: 'If the backend speaks HTTPS', command: `${incus('route add', [...owner, name], { project })} --backend https` };
-  return [...(maySpeakTls ? [useTls] : []), { label: 'Show the latest requests', command: incus('route logs', [name], { project }) }];
+  const adding = incus('route add', [...owner, name], { project });
+  const log = { label: 'Show the latest requests', command: incus('route logs', [name], { project }) };
+  if (options.to === CONSOLE_TARGET) return [{ label: 'Set core.https_address of each server to an IP address and a port' }, log];
+  if (outcome === 'needs-tls' || (status === 502 && !options.backend))
+    return [{ label: 'If the backend speaks HTTPS', command: `${adding} --backend https` }, log];
+  const protocol = options.passthrough ? 'TLS' : (options.backend ?? 'http');
+  const port = { label: `Check that the backend listens on port ${backends[0]?.port}, and speaks ${protocol} there` };
+  return outcome === 'closed' || status === 502 || status === 503 ? [port, log] : [log];
 }
 
 /** @param relayPort At which the proxies reach each other. @returns Undefined if no member has sent a request. */

@@ -1,4 +1,6 @@
 import { routeName } from '@incus/api/ingress/route-config.js';
+import { LOCK_OPTIONS, mergedOptions } from '@incus/api/ingress/route-options.js';
+import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { overlappingClaims, type RouteClaim, routeClaimsOfInstance } from '@incus/db/repositories/ingress/routes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { type Change, effect, type Participant } from '../../core/changes/participant.js';
@@ -6,8 +8,13 @@ import { type Change, effect, type Participant } from '../../core/changes/partic
 const kept = (view: View, { object }: Change<'instance'>) =>
   routeClaimsOfInstance(view, object.id).map((claim) => effect('keep', 'route', routeName(claim)));
 
-const isShared = (view: View, claim: RouteClaim): boolean =>
-  overlappingClaims(view, claim.host).some((other) => other.instanceId !== claim.instanceId && routeName(other) === routeName(claim));
+function afterDeletion(view: View, claim: RouteClaim): ChangeEffect {
+  const name = routeName(claim);
+  const others = overlappingClaims(view, claim.host).filter((other) => other.instanceId !== claim.instanceId && routeName(other) === name);
+  if (others.length === 0) return effect('delete', 'route', name);
+  const lost = LOCK_OPTIONS.filter((option) => claim.options[option] && !mergedOptions(others)[option]);
+  return effect('keep', 'route', name, `other instances serve it${lost.length === 0 ? '' : `, without its ${lost.join(' and ')}`}`);
+}
 
 /** Routes are a key of the instance, so this only adds them to plans. `instances/core/own-routes.ts` has the rules for copies and restores. */
 export const ROUTES: Participant = {
@@ -22,12 +29,7 @@ export const ROUTES: Participant = {
     },
     delete: {
       follow: 'A route ends with its last instance',
-      effects: (view, { object }) =>
-        routeClaimsOfInstance(view, object.id).map((claim) =>
-          isShared(view, claim)
-            ? effect('keep', 'route', routeName(claim), 'other instances serve it')
-            : effect('delete', 'route', routeName(claim)),
-        ),
+      effects: (view, { object }) => routeClaimsOfInstance(view, object.id).map((claim) => afterDeletion(view, claim)),
     },
   },
   volume: 'Volumes have no routes',

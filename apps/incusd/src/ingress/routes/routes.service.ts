@@ -29,7 +29,7 @@ import { LIGHT_SLICE, SlicedRead } from '../../core/sliced-read.js';
 import { RouteIndex } from '../core/route-index.js';
 import type { RouteRows } from '../core/route-rows.js';
 import { routePolicyOf } from '../core/route-handling.js';
-import { optionsProblem, shownOptions } from './option-checks.js';
+import { optionsProblem, redirectCircle, shownOptions } from './option-checks.js';
 import { ANSWER_MS, type Freshness, RouteTrials } from './route-trials.js';
 
 const DNS_PATIENCE_MS = 500;
@@ -147,7 +147,7 @@ export class RoutesService implements OnModuleDestroy {
       // The route may have gone since the list began.
       const sharers = present.length === 0 ? claims : present;
       const { backends, check } = backendsOf(claims);
-      const backend = (check.status === 'ok' ? optionsProblem(sharers, ofHost) : undefined) ?? check;
+      const backend = (check.status === 'ok' ? (redirectCircle(rows, sharers[0]!) ?? optionsProblem(sharers, ofHost)) : undefined) ?? check;
       const dns = dnsCheck(host, this.dns.of(nameToLookUp(host) ?? host), addresses);
       const checks = { proxy: proxyOf(host), dns, certificate: certificateOf(host), backend };
       const options = shownOptions(sharers, ofHost, policy);

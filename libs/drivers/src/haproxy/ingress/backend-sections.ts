@@ -41,7 +41,8 @@ const H2C_SERVER = 'server h2c 0.0.0.0:0 proto h2';
 /** Devices and applications mostly have certificates that they have signed themselves. */
 const UNVERIFIED = 'ssl verify none sni var(txn.host)';
 
-const BY_PROTOCOL = [
+const TO_INSTANCE = [
+  ...connect(`http-request set-dst-port var(txn.route),field(8,|) if ${hasFlag('passthrough')}`),
   ...['https', 'h2c', 'h2'].map((name) => `use-server ${name} if { var(txn.route),field(7,|) -m str ${name} }`),
   'use-server target if TRUE',
   PLAIN_SERVER,
@@ -74,11 +75,9 @@ const OR_TO_SIBLING = [
 
 export const BACKEND_SECTIONS = [
   ...section('backend direct', ['retries 15', ...count('var(txn.to)'), ...forwarding('sess.client', 'https'), ...connect(), PLAIN_SERVER]),
-  ...section('backend instances', [
-    'retries 15',
-    ...connect(`http-request set-dst-port var(txn.route),field(8,|) if ${hasFlag('passthrough')}`),
-    ...BY_PROTOCOL,
-  ]),
+  ...section('backend instances', ['retries 15', ...TO_INSTANCE]),
+  // A trial is to show a closed port at once.
+  ...section('backend tried', ['retries 0', ...TO_INSTANCE]),
   ...section('backend members', ['retries 4', ...TO_MEMBER]),
   // gRPC needs HTTP/2 all the way. Visitors share no such connection, because a slow one would hold up the others.
   ...section('backend members-h2', ['retries 4', ...toMember('h2,http/1.1')]),

@@ -1,11 +1,10 @@
 import { hash } from 'node:crypto';
-import { sharedRead } from '@incus/base/shared-read.js';
 import { openFilesMax } from '../../host/kernel/open-files.js';
 import { HAPROXY_CONFIG, type HaproxyProcess, requireHaproxy } from '../haproxy.process.js';
-import { ANY_ANSWER } from '../runtime-api.js';
-import { DIRECT_MAP, LOG_RING, type ProxyShape, RELAY_KEY, RELAY_PEERS, ROUTES_MAP, SCRIPT, TARGETS_MAP } from './config-words.js';
+import { DIRECT_MAP, type ProxyShape, RELAY_KEY, RELAY_PEERS, ROUTES_MAP, SCRIPT, TARGETS_MAP } from './config-words.js';
 import { ingressConfig } from './ingress-config.js';
 import { type Listener, listenersIn, overlaps, requireFree } from './listeners.js';
+import { LogRings } from './log-rings.js';
 import { ProxyCertificates } from './proxy-certificates.js';
 import { PROXY_SCRIPT } from './proxy-script.js';
 import { type LoggedRequest, requestsIn } from './request-log.js';
@@ -47,15 +46,14 @@ export class IngressProxy {
   private isSaved = false;
   private savedAtMs = -Infinity;
   private passedAtMs = -Infinity;
-  private readonly rings = sharedRead(() =>
-    this.haproxy.api.forEachWorker((worker) => this.haproxy.api.ask(worker, { line: `show events ${LOG_RING}`, expect: ANY_ANSWER })),
-  );
+  private readonly rings: LogRings;
 
   constructor(
     readonly haproxy: HaproxyProcess,
     warn: (message: string) => void,
   ) {
     this.certificates = new ProxyCertificates(haproxy, warn);
+    this.rings = new LogRings(haproxy.api);
   }
 
   get refusedHosts(): string[] {
@@ -101,6 +99,7 @@ export class IngressProxy {
     if (running === config && !this.haproxy.isOutdated) return isDone;
 
     await this.requireAble(wanted.listeners);
+    if (running !== '') await this.rings.keep();
     await this.haproxy.write(Object.entries({ ...files, [HAPROXY_CONFIG]: config }));
     this.applied.clear();
     this.maps.takeChange(wanted);
@@ -130,7 +129,7 @@ export class IngressProxy {
   /** The latest requests of a route that visitors have sent to this member. */
   async requestsOf(id: string, limit: number): Promise<LoggedRequest[]> {
     if (!/^[\da-f]+$/.test(id) || (await this.haproxy.find()) === undefined) return [];
-    return requestsIn((await this.rings()).toReversed().join('\n'), id, limit);
+    return requestsIn(await this.rings.text(), id, limit);
   }
 
   /** Whether one of these instances still has requests to answer. Websockets do not count. */

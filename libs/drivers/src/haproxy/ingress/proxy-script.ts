@@ -114,7 +114,7 @@ end
 local function refusal_of(txn, id, options)
   if options.ranges ~= "" and not is_within(txn, options.ranges) then return "stranger" end
   if options.users == "" then return end
-  if not txn.f:req_fhdr("authorization") then return "login" end
+  if not (txn.f:req_fhdr("authorization") or ""):lower():find("^basic ") then return "login" end
   -- An IPv6 visitor has a whole subnet.
   local visitor = id .. address_of(txn):sub(1, 16)
   if counted(visitor, 0) >= ${WRONG_PASSWORDS_MAX} then return "guessing" end
@@ -142,15 +142,36 @@ core.register_action("admit", { "http-req" }, function(txn)
 end)
 `;
 
-const CHANGE = String.raw`core.register_action("redirect", { "http-req" }, function(txn)
+const CHANGE = String.raw`local function answer(txn, options, reply)
+  for name, value in options.headers:gmatch("(%x+):(%x+)") do reply:add_header(unhex(name), unhex(value)) end
+  txn:done(reply)
+end
+
+-- The bare host leads to the target as it was written.
+local function redirected(path, options)
+  local target, rest = options.redirect, path:sub(#options.prefix + 1)
+  if target == "" then return path .. "/" end
+  if target:find("/$") then return target .. rest:sub(2) end
+  return path == "/" and target:find("//.*/") and target or target .. rest
+end
+
+core.register_action("redirect", { "http-req" }, function(txn)
   local options = options_of(txn:get_var("txn.id"))
   if not options then return end
   local path, query = txn.f:pathq():match("^([^?]*)(.*)$")
-  local location = options.redirect == "" and path .. "/" or options.redirect .. path:sub(#options.prefix + 1)
   local reply = txn:reply({ status = 308 })
-  reply:add_header("location", location .. query)
-  for name, value in options.headers:gmatch("(%x+):(%x+)") do reply:add_header(unhex(name), unhex(value)) end
-  txn:done(reply)
+  reply:add_header("location", redirected(path, options) .. query)
+  answer(txn, options, reply)
+end)
+
+core.register_action("login", { "http-req" }, function(txn)
+  local options = options_of(txn:get_var("txn.id"))
+  if not options then return end
+  local reply = txn:reply({ status = 401, body = txn.f:method() == "HEAD" and "" or "This route needs a password.\n" })
+  reply:add_header("www-authenticate", 'Basic realm="Route", charset="UTF-8"')
+  reply:add_header("content-type", "text/plain")
+  reply:add_header("cache-control", "no-store")
+  answer(txn, options, reply)
 end)
 
 core.register_action("change-request", { "http-req" }, function(txn)

@@ -9,7 +9,7 @@ export interface Handling {
   readonly visitors: 'any' | 'private' | 'local' | readonly string[];
   readonly users: readonly (SaltedDigest & { readonly name: string })[];
   readonly protocol: BackendProtocol;
-  /** A URL without a slash at the end. Empty: none. */
+  /** A URL. Empty: none. */
   readonly redirect: string;
   readonly stripsPath: boolean;
   /** An empty value removes the header. */

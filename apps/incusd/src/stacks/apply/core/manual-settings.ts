@@ -58,6 +58,8 @@ export async function createProtected(
       const outcome = await kind.create(scene, { ...wanted, config });
       const back = kept.filter(([key]) => hasRoute(key));
       if (back.length > 0) scene.note(wanted, `It gets back what it had before the stack went down: ${listed(back)}`);
+      const idle = kept.filter((one) => !back.includes(one));
+      if (idle.length > 0) scene.note(wanted, `It does not get back ${listed(idle)}: it no longer has that route`);
       if (lost.length > 0) scene.note(wanted, `It does not get back ${listed(lost)}: ${publicMessageOf(errors[0])}`);
       return outcome;
     } catch (error) {
