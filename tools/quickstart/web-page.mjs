@@ -34,6 +34,9 @@ export async function showWebPage(place, daemon, instances, members = []) {
   const begun = Date.now();
   say(`Giving ${instances.join(', ')} a name and a certificate`);
   const port = daemon.lines(['config', 'get', 'ingress.https_port'])[0] ?? (await publish(daemon, instances, members));
+  // The forwarder reaches the members from their bridge, and a name in .localhost would take only each member itself.
+  for (const name of members.length > 0 ? instances : [])
+    daemon.incus(['config', 'set', name, `ingress.routes.${HOST}.allow=private`], { mayFail: true });
   if (members.length > 0 && pidIn(pidFileOf(place), 'forward.mjs') === undefined)
     spawn(process.execPath, [FORWARDER, pidFileOf(place), port, ...members], { detached: true, stdio: 'ignore' }).unref();
   const [url, caFile] = [`https://${HOST}:${port}`, join(daemon.dir, 'routes-ca.crt')];
