@@ -6,7 +6,7 @@ import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { OperatedCluster } from './cluster.js';
 import { runIn } from './mesh/probes.js';
-import { ALLOWED, holdersOf, isLockedName, routeNames } from './steps/ingress.js';
+import { ALLOWED, holdersOf, routeNames } from './steps/ingress.js';
 import { type Instance, instanceKey, type World } from './world.js';
 
 const SETTLE_MS = 20_000;
@@ -16,7 +16,7 @@ export async function routeProblems(cluster: OperatedCluster, world: World): Pro
   const names = new Set(Object.values(world.instances).flatMap(routeNames));
   const split = [...names].filter((name) => new Set(holdersOf(world, name).map(({ project }) => project)).size > 1);
   if (split.length > 0) return split.map((name) => `the host of ${name} is in two projects`);
-  const unlocked = [...names].some(isLockedName) ? await unlockedRoutes(cluster, world) : [];
+  const unlocked = names.size > 0 ? await unlockedRoutes(cluster, world) : [];
   if (unlocked.length > 0 || !cluster.isReal) return unlocked;
   for (const deadline = Date.now() + SETTLE_MS; ; await pause(LOOK_MS)) {
     const problems = await pageProblems(cluster, world).catch((error: unknown) => [messageOf(error)]);
@@ -26,9 +26,7 @@ export async function routeProblems(cluster: OperatedCluster, world: World): Pro
 
 async function unlockedRoutes(cluster: OperatedCluster, { members }: World): Promise<string[]> {
   const routes = await cluster.api(Object.keys(members)[0] ?? '').get<Route[]>('/1.0/x-routes?all-projects=true');
-  return routes.flatMap(({ name, options }) =>
-    isLockedName(name) && options?.allow !== ALLOWED ? `${name} has lost its list of visitors` : [],
-  );
+  return routes.flatMap(({ name, options }) => (options?.allow !== ALLOWED ? `${name} has lost its list of visitors` : []));
 }
 
 async function pageProblems(cluster: OperatedCluster, { instances, members, networks }: World): Promise<string[]> {

@@ -6,9 +6,8 @@ import { inProject, type StepKind } from './step.js';
 
 export const routeNames = ({ routes }: Pick<Instance, 'routes'>): string[] => routes.split(',').filter((name) => name !== '');
 
-/** Every route with a path gets this list, so a step that loses the options of a route is found. */
+/** Every route gets this list, so a step that loses the options of a route is found. */
 export const ALLOWED = 'private';
-export const isLockedName = (name: string): boolean => name.includes('/');
 
 const hostOf = (name: string): string => name.replace(/\/.*/, '');
 
@@ -28,7 +27,7 @@ export const INGRESS_STEPS: Record<string, StepKind> = {
       const { key, ...place } = choice.instance(({ nics }) => !choice.host.isReal || !isEmpty(nics));
       const name = `${choice.name('site')}.localhost${choice.flag('/api')}`;
       return {
-        command: `route add ${place.name} ${name} --no-wait ${isLockedName(name) ? `--allow ${ALLOWED} ` : ''}${inProject(place)}`,
+        command: `route add ${place.name} ${name} --no-wait --allow ${ALLOWED} ${inProject(place)}`,
         effect(world) {
           const instance = get(world.instances, key);
           const isFree = holdersOf(world, name).every(({ project }) => project === place.project);

@@ -58,11 +58,12 @@ const isReleased = (released: Release, entity: string, key: string): boolean =>
   [released.documented, released.undocumented].some((keys) => keys[entity]?.includes(key.replace(/^user\..*/, 'user.*')));
 
 test.each(RELEASES)('every configuration key is either known to the release with schema $schema or gated', (released) => {
-  // These are gated as the features `ovnNicBus`, `storageBuckets`, `bucketBackups`, `sharedStorage` and `meshNetworks`.
+  // These are gated as the features `ovnNicBus`, `storageBuckets`, `bucketBackups`, `sharedStorage`, `meshNetworks` and `routeOptions`.
   const keys = keysOfThisRelease().filter(
     ([entity, key]) =>
       !isBucketBackupKey(entity, key) &&
       entity !== 'network_mesh' &&
+      (entity !== 'server' || key !== 'ingress.routes') &&
       (released.schema >= NEWER_FEATURES.sharedStorage ||
         ((entity !== 'devices/nic_ovn' || key !== 'io.bus') && !entity.startsWith('storage_bucket_') && !isOfRemoteDriver(entity))),
   );
