@@ -219,7 +219,8 @@ test('a client that leaves while it waits frees its place, and the messages that
   const visit = home.visit('https://gone.site.test/', { signal: leaving.signal });
   await until(async () => (await waiting()) === 1, 2_000, 'the request to wait');
   leaving.abort();
-  await Promise.all([visit, until(async () => (await waiting()) === 0, 2_000, 'the request to end')]);
+  // HAProxy 3.0 notices it only when the wait of 20 seconds is over.
+  await Promise.all([visit, until(async () => (await waiting()) === 0, 5_000, 'the request to end')]);
   const { haproxy } = home.proxy;
   appendFileSync(join(haproxy.directory, 'haproxy.log'), Buffer.alloc(2e6));
   await haproxy.boundLog();
