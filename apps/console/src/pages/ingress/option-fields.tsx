@@ -25,7 +25,9 @@ const hintOf = (name: RouteOptionName): ReactNode =>
   (HINTS[name] ?? ROUTE_OPTIONS[name].about).split('`').map((part, index) => (index % 2 === 1 ? <code key={index}>{part}</code> : part));
 
 export function OptionFields({ owner, value: draft, onChange }: { readonly owner: RouteOwner } & Valued<RouteDraft>): ReactNode {
-  const [place, kind, offered] = [placeOf(draft), kindOf(draft), offeredOptions(draft, owner)];
+  const place = placeOf(draft);
+  const kind = kindOf(draft);
+  const offered = offeredOptions(draft, owner);
   const rare = offered.filter((name) => !USUAL.includes(name));
   const [beginsOpen] = useState(givenOptions(draft.options).some((name) => rare.includes(name)));
   const kinds = [

@@ -62,7 +62,8 @@ function AddRoute({ instances }: Among): ReactNode {
   const holders = same === undefined ? [] : holdersOf(same, undefined);
   const others = holders.filter((one) => one !== holder);
   const add = async (): Promise<void> => {
-    const [route, given] = [requireRoute(draft.text), await withHashes(options, name)];
+    const route = requireRoute(draft.text);
+    const given = await withHashes(options, name);
     await changeRoutes(project, holder, (routes) => [
       ...routesExcept(routes, [route]),
       { ...route, options: { ...routes.find((one) => routeName(one) === name)?.options, ...given } },
@@ -99,7 +100,8 @@ function AddRoute({ instances }: Among): ReactNode {
 
 function HolderChoice({ instances, ...field }: Among & Valued<string>): ReactNode {
   const { project } = useSession();
-  const [hasOptions, may] = [useHasOptions(), useMay()];
+  const hasOptions = useHasOptions();
+  const may = useMay();
   // The routes of the server are listed in the default project.
   const offersServer = hasOptions && may('server', 'can_edit') && instances === undefined && project === 'default';
   const first = [

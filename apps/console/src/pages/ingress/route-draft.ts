@@ -88,7 +88,8 @@ export async function withHashes(options: RouteOptions, route: string): Promise<
 /** For `incus route add`, which asks for the password of each user. */
 export const optionFlags = (options: RouteOptions): string[] =>
   ROUTE_OPTION_NAMES.flatMap((name) => {
-    const [value, flag] = [options[name], `--${name.replaceAll('_', '-')}`];
+    const value = options[name];
+    const flag = `--${name.replaceAll('_', '-')}`;
     if (value === undefined) return [];
     if (ROUTE_OPTIONS[name].type === 'bool') return value === '' ? `${flag}=false` : flag;
     const items = name === 'password' ? routeUsersOf(value).map((user) => user.name) : linesOf(value);
