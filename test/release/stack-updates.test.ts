@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execFileSync } from 'node:child_process';
 import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import type { Stack } from '@incus/api/server/stack.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { OciRegistry } from '../fixtures/oci-registry.js';
 
@@ -97,6 +98,22 @@ test('a trivial health check hides no command that exits, and a slow one gets it
   expect(ok('config get a-web oci.command')).toContain('/ready');
   ok('stack rollback a --yes');
   expect(apply('a', slow, '--wait-timeout=60')).toContain('Updated instance a-web');
+});
+
+test('a job that had succeeded is completed again after a rollback', () => {
+  const file = (jobStatus: number, webCommand: string): string => `
+services:
+  job: ${service(`command: [sh, -c, 'exit ${jobStatus}', '${webCommand}']`)}
+  web: ${service(`restart: always, command: [sh, -c, '${webCommand}'], depends_on: { job: { condition: service_completed_successfully } }`)}`;
+  const statuses = (): string[] => {
+    const { status, services } = JSON.parse(ok('query /1.0/x-stacks/a')) as Stack;
+    return [status, ...services.map((one) => `${one.name} ${one.status}`).sort()];
+  };
+  apply('a', file(0, 'sleep 1000'));
+  for (const broken of [file(3, 'sleep 1000'), file(0, 'exit 1')]) {
+    expect(attempt('a', broken)).toContain('Error');
+    expect(statuses()).toEqual(['Running', 'job Completed', 'web Running']);
+  }
 });
 
 test('a renamed service takes over its port, an existing volume, and the address of the member', () => {

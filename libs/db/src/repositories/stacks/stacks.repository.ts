@@ -69,6 +69,8 @@ export interface Checkpoint {
   readonly running: readonly string[];
   /** Names of the instances that were stopped for it. Release 0.3.0 stored none of the optional fields. */
   readonly stopped?: readonly string[];
+  /** The IDs of the jobs that had succeeded. A snapshot's restore does not bring that back. */
+  readonly completed?: readonly number[];
   /** The ID of the member that had the services, and has the copies of `hostPaths`. */
   readonly member?: number;
   readonly hostPaths?: readonly KeptPath[];

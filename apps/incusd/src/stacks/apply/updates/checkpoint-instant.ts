@@ -10,7 +10,7 @@ import { nameOf, objectUrl } from '../../../projects/stacks/object-names.js';
 import type { Run } from '../../../projects/stacks/stack-operations.js';
 import type { Service } from '../../../projects/stacks/stack-services.js';
 import { startSteps, stopStep } from '../kinds/instance-steps.js';
-import { isRunning, isUp, type Observed, observe, servicesIn, snapshotName } from './checkpoint-objects.js';
+import { hasCompleted, isRunning, isUp, type Observed, observe, servicesIn, snapshotName } from './checkpoint-objects.js';
 import { CheckpointFreezes } from './checkpoint-freezes.js';
 import { storeIncomplete } from './checkpoint-record.js';
 import { forAll, takeSnapshot } from './checkpoint-requests.js';
@@ -105,6 +105,7 @@ export class CheckpointInstant {
       addedVolumes: newVolumesOf(changed, plan),
       running: namesOf([...services.filter(isUp), ...stoppedByClient]),
       stopped: namesOf(stoppedByClient),
+      completed: services.filter(hasCompleted).map(({ instance }) => instance.id),
       written: before,
       forwards: this.store.readNow((view) => services.flatMap(({ instance }) => forwardsOf(view, instance))),
       revision: this.store.readNow((view) => latestRevisionOf(view, held.record.id)),

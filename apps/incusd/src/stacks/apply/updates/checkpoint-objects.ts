@@ -1,6 +1,6 @@
 /** What a stack has of a checkpoint now. */
 import { messageOf } from '@incus/base/fault.js';
-import { isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
+import { EXIT_STATUS_KEY, isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { applyTitle } from '@incus/api/server/apply.js';
 import type { Checkpoint, Kept } from '@incus/db/repositories/stacks/stacks.repository.js';
@@ -35,6 +35,8 @@ export const isRunning = ({ state }: Observed): boolean => ['Running', 'Ready'].
 /** A run-once service is not meant to stay up. */
 export const isUp = ({ object, instance, state }: Observed): boolean =>
   object.state !== 'once' && (state.status !== 'Stopped' || isBetweenRestarts(instance.config));
+
+export const hasCompleted = (service: Observed): boolean => !isUp(service) && service.instance.config[EXIT_STATUS_KEY] === '0';
 
 export const objectsIn = (store: Store, { record: { project, name } }: HeldStack): StackObject[] =>
   store.readNow((view) => objectsOfStacks(view, markPrefix(project, name), ['volume', 'instance']));

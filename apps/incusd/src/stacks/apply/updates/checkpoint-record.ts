@@ -2,6 +2,8 @@
  * The checkpoints in the row of a stack. The row outlasts a workflow, which a new command can replace, so it says where the way back
  * resumes. Release 0.4.0 shares these fields during an upgrade, and no other file knows them.
  */
+import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
+import { findInstanceById, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Checkpoint, Checkpoints } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { HeldStack } from '../../../projects/stacks/held-stack.js';
 
@@ -35,11 +37,18 @@ export function storeArmed(held: HeldStack, checkpoint: Checkpoint): Promise<voi
   return store(held, { last: unlessSame(last), rest: unlessSame(rest), open: { ...checkpoint, phase: 'taken' } });
 }
 
-export const storeRestored = (held: HeldStack, checkpoint: Checkpoint): Promise<void> =>
-  held.update({
+/** The jobs that had succeeded count as completed again, because their former version and its result are back. */
+export async function storeRestored(held: HeldStack, checkpoint: Checkpoint): Promise<void> {
+  await held.workflow.transaction(async (tx) => {
+    for (const id of checkpoint.completed ?? [])
+      if (findInstanceById(tx, id)?.config['volatile.last_state.power'] === 'STOPPED')
+        patchInstanceConfig(tx, id, { [EXIT_STATUS_KEY]: '0' });
+  });
+  await held.update({
     written: { ...held.record.written, ...checkpoint.written },
     checkpoints: { ...held.record.checkpoints, open: { ...checkpoint, phase: 'restored' } },
   });
+}
 
 /** Of the update or rollback that is under way, or was interrupted, once it has all its snapshots. */
 export const armedOf = ({ open }: Checkpoints): Checkpoint | undefined => (open?.phase === 'taken' ? open : undefined);
