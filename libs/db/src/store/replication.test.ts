@@ -6,6 +6,7 @@ import { Replicas } from '../../../../test/fixtures/replicas.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { inVirtualTime } from '../../../../test/fixtures/virtual-time.js';
 import { profiles } from '../entities/all.js';
+import { schemaVersion } from '../migrations/migrate.js';
 import type { Connection } from '../sqlite/connection.js';
 import { type Commit, Store, type Tx } from './store.js';
 
@@ -277,6 +278,20 @@ test('who joins hears nothing of the past, and once that everything is another',
   } finally {
     await four.close();
   }
+});
+
+test('who leaves reads its former database until the new one has all its tables', async () => {
+  await three.transaction(async (tx) => setKey(tx, 'user.n', 'of the cluster'));
+  const alone = new MemoryGroup({ voters: ['alone'], folder: replicas.folder });
+  const read = (): string | undefined => three.readNow((view) => getKey(view, 'user.n'));
+  const heard: unknown[] = [];
+  three.watch(() => void heard.push('commit'), { onGap: () => void heard.push([read(), three.readNow(schemaVersion)]) });
+  const leave = async (): Promise<ReplicatedLog> => {
+    expect(read()).toBe('of the cluster');
+    return alone.open('alone');
+  };
+  await three.exchangeLog('alone', leave, true);
+  expect(heard).toEqual([[undefined, one.readNow(schemaVersion)]]);
 });
 
 test('a replica that is gone, garbage or of another database is made again from the log', async () => {

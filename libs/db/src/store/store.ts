@@ -68,7 +68,7 @@ export class Store implements LogSink {
   /** The log is being closed to be exchanged: what it still hands over is not waited for. */
   private isLettingGo = false;
   private hasRoom = true;
-  /** The replica was begun anew for another cluster, and shows only its past so far. */
+  /** The replica was begun anew for another cluster, and shows only its past, or a part of the schema, so far. */
   private isCatchingUp = false;
   /** What was here before: read until the replica has everything of the other cluster. */
   private former: { readonly cluster: string; readonly revision: Revision; readonly reader: Connection } | undefined;
@@ -233,10 +233,10 @@ export class Store implements LogSink {
       this.isLettingGo = false;
       atEnd();
       const isAnother = isRefilled || this.replica.cluster !== cluster;
-      this.isCatchingUp = isAnother && !begins;
+      this.isCatchingUp = isAnother;
       if (isAnother) {
         this.transactions.forgetIds();
-        if (this.isCatchingUp) this.former ??= this.keepReading();
+        this.former ??= this.keepReading();
         await this.replace(false, cluster);
       }
       this.engine = await open();
