@@ -33,6 +33,7 @@ import { lifecycleEvent } from '../../core/events/event-hub.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
 import { checkIdentityName, checkUserName } from '../identity-name.js';
+import { rootWarnings } from './root-roles.js';
 
 const EVERYTHING: AuthRole = { role: 'admin', type: 'server', project: '', name: '' };
 
@@ -82,27 +83,33 @@ export class AuthGroupsService {
   /** With the first group, people who log in with OpenID Connect have the rights of their groups and no others. */
   async create(caller: Caller, post: AuthGroupsPost): Promise<void> {
     checkIdentityName('group', post.name);
-    await this.store.transaction(async (tx) => {
+    const warnings = await this.store.transaction(async (tx) => {
       const isFirst = listAuthGroups(tx).length === 0 && hasOpenOidc(new ServerConfigValues(readServerConfig(tx)));
       if (isFirst && caller.requestor.protocol === 'oidc')
         throw new Fault(
           'precondition',
           `Creating the first group would remove your own access. Create it on the server or with a client certificate, or set ${MODE} first`,
         );
-      insertAuthGroup(tx, post.name, this.gated(contentOf(tx, post)));
+      const content = this.gated(contentOf(tx, post));
+      insertAuthGroup(tx, post.name, content);
       if (isFirst) await writeServerConfig(tx, { [MODE]: 'groups' });
       tx.emit(groupEvent(caller, 'created', post.name));
+      return rootWarnings(tx, content.roles);
     });
+    for (const text of warnings) caller.warn?.(text);
   }
 
   /** @param change Computes the new content, and may refuse (ETag). */
   async update(caller: Caller, name: string, change: (current: AuthGroup) => AuthGroupPut): Promise<void> {
-    await this.store.transaction(async (tx) => {
+    const warnings = await this.store.transaction(async (tx) => {
       const group = getAuthGroup(tx, name);
-      updateAuthGroup(tx, group.id, this.gated(contentOf(tx, change(render(group)), group)));
+      const content = this.gated(contentOf(tx, change(render(group)), group));
+      updateAuthGroup(tx, group.id, content);
       forgetUsersWithoutGroup(tx, usersOf(group));
       tx.emit(groupEvent(caller, 'updated', name));
+      return rootWarnings(tx, content.roles, group.roles);
     });
+    for (const text of warnings) caller.warn?.(text);
   }
 
   async rename(caller: Caller, name: string, newName: string): Promise<void> {

@@ -148,3 +148,17 @@ test('what cannot be is refused, and nothing is half done', async () => {
   );
   expect(await slice.ok('GET', GROUPS)).toEqual([]);
 });
+
+test.each([
+  [{ role: 'operator', type: 'project', name: 'web' }, /is not restricted/],
+  [{ role: 'operator', type: 'instance', project: 'web', name: 'one' }, /is not restricted/],
+  [{ role: 'manager', type: 'project', name: 'closed' }, /can lift/],
+  [{ role: 'operator', type: 'server' }, /as good as root/],
+  [{ role: 'operator', type: 'project', name: 'closed' }, /^$/],
+  [{ role: 'user', type: 'project', name: 'web' }, /^$/],
+])('a role that is as good as root says so when it is granted: %j', async (role, warning) => {
+  await slice.ask('POST', '/1.0/projects', { name: 'closed', config: { restricted: 'true' } });
+  const warningOf = ({ headers }: Answer): string => decodeURIComponent(String(headers['x-incus-warning'] ?? ''));
+  expect(warningOf(await slice.ask('POST', GROUPS, { name: 'team', roles: [role] }))).toMatch(warning);
+  expect(warningOf(await slice.ask('PUT', `${GROUPS}/team`, { description: 'changed', roles: [role] }))).toBe('');
+});
