@@ -107,7 +107,7 @@ function Services({ stack }: { readonly stack: Stack }): ReactNode {
             facts={{
               Volumes: links(volumes, (pool, name) => path`/storage/${pool}/volumes/${name}`),
               Networks: links(networks, (name) => path`/networks/${name}`),
-              'Last update': <Time value={checkpoint?.created_at} never="None to roll back" />,
+              'Rollback point': <Time value={checkpoint?.created_at} never="None to roll back" />,
             }}
           />
         </Card>

@@ -82,8 +82,8 @@ If a service then fails, all services and volumes go back to their state before 
 export const rollback = command({
   ...COMMON,
   name: 'rollback',
-  short: 'Bring services and volumes back to their state before the last update',
-  long: `Bring services and volumes back to their state before the last update
+  short: 'Bring services and volumes back to the rollback point of the last update',
+  long: `Bring services and volumes back to the rollback point of the last update
 
 What the volumes have now is kept as a snapshot. Services that the update has added are deleted.`,
   flags: { yes: boolFlag('Roll back without asking', 'y'), 'rewind-policy': rewindPolicy },
