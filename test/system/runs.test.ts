@@ -112,7 +112,7 @@ test('an instance that is kept ready serves one plain run, and follows its profi
   expect(second).not.toContain(ok('run tiny -- hostname'));
   const third = await keptReady(second);
   ok('project set default limits.instances=2 run.ready=tiny=3');
-  await until(() => /Reached maximum number/.test(daemon.log + daemon.output), 3_000, 'the refusal');
+  await until(() => /limit of instances leaves no room/.test(daemon.log + daemon.output), 3_000, 'the refusal');
   expect(third).toContain(ok('run tiny -- hostname'));
 });
 

@@ -34,11 +34,9 @@ export class InstanceCreateController {
       return accepted(await this.imports.receive(caller, bodyOf(request), importOptionsOf(request)));
     const asked = decode(InstancesPostSchema, await readJson(request));
     if (asked.x_run) this.runs.check(asked);
-    // An instance that is kept ready has been placed already.
-    const claimed = asked.x_run && target === '' ? await this.runs.withKeptReady(caller, asked) : undefined;
-    if (claimed !== undefined) return accepted(claimed);
-    const { node, post } = await this.placement.choose(caller, asked, target);
-    if (node !== undefined) return acceptedElsewhere(await this.placement.forward(caller, node, post));
+    const placed = await this.placement.place(caller, asked, target);
+    if (placed.elsewhere !== undefined) return acceptedElsewhere(placed.elsewhere);
+    const { post } = placed;
     if (post.x_run) return accepted(await this.runs.begin(caller, post, post.x_run));
     if (post.source.type === 'copy' || post.source.type === 'migration') return accepted(await this.copying.begin(caller, post));
     return accepted(await this.creation.create(caller, post));

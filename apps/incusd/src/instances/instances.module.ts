@@ -219,6 +219,9 @@ import { GuestReadiness } from './runs/guest-readiness.js';
 import { ReadyInstances } from './runs/ready-instances.js';
 import { ReadyShortfalls } from './runs/ready-shortfalls.js';
 import { ReadyReconciler } from './runs/ready.reconciler.js';
+import { ReadyRooms } from './runs/ready-rooms.js';
+import { RunDrainController } from './runs/run-drain.controller.js';
+import { RunDrain } from './runs/run-drain.js';
 import { RunInstances } from './runs/run-instances.js';
 import { RunsService } from './runs/runs.service.js';
 import { ReadinessController } from './runs/readiness.controller.js';
@@ -232,6 +235,7 @@ import { UpdateGates } from './ports/update-gates.js';
   imports: [DriversModule, OperationsModule, ImagesModule, StorageModule, NetworksModule, NetworkAclsModule],
   controllers: [
     RecoverController,
+    RunDrainController,
     RemoteInstancesController,
     CpusController,
     InstancesController,
@@ -333,7 +337,9 @@ import { UpdateGates } from './ports/update-gates.js';
     GuestReadiness,
     ReadyInstances,
     ReadyReconciler,
+    ReadyRooms,
     ReadyShortfalls,
+    RunDrain,
     RunInstances,
     RunsService,
     LiveUpdate,
@@ -454,6 +460,7 @@ import { UpdateGates } from './ports/update-gates.js';
     { provide: ProfileUsers.token, useExisting: InstanceProfileUsers },
   ],
   exports: [
+    RunDrain,
     InstanceNeeds,
     LiveUpdate,
     InstanceAutostart,

@@ -14,6 +14,14 @@ export const LIFETIME_KEYS = {
   holder: 'volatile.lifetime.holder',
 } as const;
 
+/** How the value of `volatile.lifetime.holder` begins. */
+export const HOLDER_PREFIXES = { run: 'run/', ready: 'ready/' } as const;
+
+export const isKeptReady = (config: Readonly<ConfigMap>): boolean =>
+  config[LIFETIME_KEYS.holder]?.startsWith(HOLDER_PREFIXES.ready) === true;
+
+export const isOfRun = (config: Readonly<ConfigMap>): boolean => config[LIFETIME_KEYS.holder]?.startsWith(HOLDER_PREFIXES.run) === true;
+
 /** `POST /1.0/instances/{name}/x-lifetime` */
 export interface LifetimePost {
   /** The instance lives at least this long from now, such as `30m`. */

@@ -33,6 +33,7 @@ import { patiently } from './patience.js';
 import { type InstanceResult, PlanRunner, type PlanWatcher } from './plan-runner.js';
 import { untilUnfenced } from './fence-end.js';
 import { writeEach } from '../../core/batched-writes.js';
+import { RunDrain } from '../../instances/runs/run-drain.js';
 
 /** An instance whose creation was under way when the member was marked is found by looking again. */
 const ROUNDS_MAX = 3;
@@ -53,6 +54,7 @@ export class Evacuator {
     @Inject(MovableInstances) private readonly instances: MovableInstances,
     @Inject(PlanRunner) private readonly runner: PlanRunner,
     @Inject(NetworksReconciler) private readonly networks: NetworksReconciler,
+    @Inject(RunDrain) private readonly runs: RunDrain,
   ) {}
 
   async plan(node: NodeRecord, mode: EvacuationMode, isResumed: boolean): Promise<Evacuation> {
@@ -115,13 +117,22 @@ export class Evacuator {
       leaving: (instance) => this.mark(instance.id, node.id, true),
       stayed: (instance) => this.mark(instance.id, node.id, false),
     };
-    for (let round = 0; round < ROUNDS_MAX; round++) {
-      const { plans } = await this.plan(node, mode, isResumed);
-      const fresh = plans.filter(({ instance }) => !seen.has(instance.id));
-      if (fresh.length === 0) break;
-      for (const { instance } of fresh) seen.add(instance.id);
-      results.push(...(await this.runner.run(caller, fresh, watcher, signal)));
+    const takeAll = async (sparesRuns: boolean): Promise<void> => {
+      for (let round = 0; round < ROUNDS_MAX; round++) {
+        const { plans } = await this.plan(node, mode, isResumed);
+        const spared = sparesRuns ? this.runs.runIds() : [];
+        const fresh = plans.filter(({ instance }) => !seen.has(instance.id) && !spared.includes(instance.id));
+        if (fresh.length === 0) break;
+        for (const { instance } of fresh) seen.add(instance.id);
+        results.push(...(await this.runner.run(caller, fresh, watcher, signal)));
+      }
+    };
+    if (this.runs.hasAny) {
+      await takeAll(true);
+      watcher.progress('Waiting for runs to end');
+      await this.runs.untilEnded(mode === 'force-stop', signal);
     }
+    await takeAll(false);
     return [...results, ...(isResumed ? await this.startInterrupted(caller, node, watcher, signal) : [])];
   }
 

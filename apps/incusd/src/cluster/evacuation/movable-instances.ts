@@ -39,6 +39,7 @@ import { dependentDisks, isCephfsDisk, isRootDisk, isTmpfsDisk } from '@incus/ap
 import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { DiskVolumes, volumeDisks } from '@incus/db/repositories/admission/disk-volumes.js';
 import { volumeNameOf } from '@incus/api/devices/disk-source.js';
+import { isKeptReady } from '@incus/api/instances/lifetime.js';
 import { portObstacles } from '../../instances/placement/taken-ports.js';
 import { groupOf, idsOf, moveGroupOf } from '../../projects/stacks/workload-groups.js';
 import { SlicedRead } from '../../core/sliced-read.js';
@@ -55,9 +56,10 @@ export class MovableInstances {
     @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
   ) {}
 
-  /** Those on a member, and where else there is room. */
+  /** Those on a member, and where else there is room. It deletes the ones that it keeps ready by itself. */
   async of(node: NodeRecord): Promise<{ readonly instances: MovableInstance[]; readonly candidates: Candidate[] }> {
-    const records = await this.store.read((view) => listInstancesOfMember(view, node.id));
+    const all = await this.store.read((view) => listInstancesOfMember(view, node.id));
+    const records = all.filter(({ config }) => !isKeptReady(config));
     const running = await this.running(records);
     return this.store.readNow((view) => ({
       instances: records.map((record) => this.describe(view, record, running.has(record.id))),

@@ -17,6 +17,7 @@ import { bequeathRemoteVolumes } from '@incus/db/repositories/storage/remote-vol
 import type { Store } from '@incus/db/store/store.js';
 import { lostGrants, settingsOfMember } from '@incus/db/transfer/member-settings.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
+import { countInstancesByMember } from '@incus/db/repositories/cluster/cluster-groups.repository.js';
 import type { Caller } from '../../core/access/caller.js';
 import { clock } from '../../core/clock.js';
 import { lifecycleEvent } from '../../core/events/event-hub.js';
@@ -31,6 +32,7 @@ import { voterDomainOf } from '../log/witness-roles.js';
 import { inheritCopies } from './inherited-copies.js';
 import { handGroupsToSuccessor, handReplicasToSuccessor, requireSuccessor, vacancyNotices } from './succession.js';
 import { removeInstances, requireAllInheritable, requireSharedHeirs } from './removed-instances.js';
+import { READY_GONE_MS } from '../../instances/runs/run-drain.js';
 
 /** Deadline for all membership changes of one removal. */
 const MEMBERSHIP_MS = 15_000;
@@ -76,6 +78,7 @@ export class MemberRemoval {
     if (successor === '') await requireSharedHeirs(this.store, node);
     if (node.id === this.thisMember.id) return this.askAnother(caller, node, force, successor);
     if (!force) await this.requireThere(node);
+    if (!force) await this.dropReady(node);
     if (node.identity !== undefined) await this.takeOutOfLog(node.identity.member);
     const leftAt = clock.timestamp();
     const key = randomBytes(8).toString('hex');
@@ -115,6 +118,13 @@ export class MemberRemoval {
         { cause: error },
       );
     }
+  }
+
+  /** A member of release 0.4.0 cannot be told to delete the instances that it keeps ready. */
+  private async dropReady(node: NodeRecord): Promise<void> {
+    if (this.peers.gate.answers(node, 'dropReady')) await this.peers.call(node, 'dropReady', undefined, { timeoutMs: 2 * READY_GONE_MS });
+    if ((await this.store.read(countInstancesByMember)).get(node.id))
+      throw invalid(`Cluster member ${quote(node.name)} cannot be removed: it still has instances. Evacuate it first`);
   }
 
   /** A member cannot remove itself, so it passes the request to a different one. */

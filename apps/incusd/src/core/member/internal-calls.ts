@@ -156,6 +156,8 @@ export const INTERNAL_CALLS = {
   },
   /** Answers when the called server is no member any more. */
   leave: { method: 'POST', path: '/internal/cluster/leave', reply: nothing, isRepeatable: false },
+  /** Before its removal: the member deletes the instances that it keeps ready for runs. */
+  dropReady: { method: 'POST', path: '/internal/cluster/drop-ready', reply: nothing, isRepeatable: true },
   /** The caller is about to stop. Release 0.1.0 ignores `restart`. */
   departed: {
     method: 'POST',

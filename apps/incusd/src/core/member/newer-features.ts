@@ -406,6 +406,7 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   compareDisk: 21,
   confirmLease: 25,
   cpus: 19,
+  dropReady: 26,
   glances: 20,
   health: 19,
   hearsMember: 25,

@@ -49,6 +49,11 @@ export class ThisMember {
     return this.isClustered && (this.node?.state === 'evacuated' || this.node?.state === 'evacuating');
   }
 
+  /** Its evacuation has not ended, so it still has its networks. */
+  get isEvacuating(): boolean {
+    return this.isClustered && this.node?.state === 'evacuating';
+  }
+
   get isWitness(): boolean {
     return this.node !== undefined && isWitness(this.node);
   }

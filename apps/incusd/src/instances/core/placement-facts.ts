@@ -16,6 +16,7 @@ import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js'
 import { devicesOfType } from './device-selectors.js';
 import { allowedGroups } from '@incus/api/projects/project-restrictions.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
+import { withoutKeptReady } from '@incus/db/repositories/instances/kept-ready.repository.js';
 import { hasStalledSystem } from '../../core/member/presence.js';
 
 /** The cluster group that a client placed an instance in. Automatic moves keep the instance in that group. */
@@ -28,7 +29,7 @@ interface Needs {
   readonly labelled: Labelled | undefined;
 }
 
-const instanceCounts = sharedFact(countInstancesByMember);
+const instanceCounts = sharedFact((view: View) => withoutKeptReady(view, countInstancesByMember(view)));
 const memberPools = sharedFact(poolsByMember);
 const knownPools = sharedFact((view: View): ReadonlySet<string> => new Set([...memberPools(view).values()].flatMap((names) => [...names])));
 const isNetwork = sharedFact(hasNetwork);

@@ -3,6 +3,7 @@ import { Fault } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { isOfRun } from '@incus/api/instances/lifetime.js';
 import { type Caller, link } from '../../core/access/caller.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import type { Operation } from '../../core/operations/operation.js';
@@ -60,7 +61,9 @@ export class PowerOperations {
   /** @throws Fault on an evacuated member, except for a stop, and if the instance cannot save or resume its memory as requested */
   check(instance: InstanceRecord, put: InstanceStatePut): void {
     const action = actionOf(put);
-    if (action !== 'stop' && this.thisMember.isEvacuated)
+    // An evacuation waits for the runs that were placed here before it began.
+    const isAwaited = this.thisMember.isEvacuating && isOfRun(instance.config);
+    if (action !== 'stop' && this.thisMember.isEvacuated && !isAwaited)
       throw new Fault('forbidden', 'Cluster member is evacuated', coded('member-evacuated'));
     if (put.stateful && (action === 'start' || action === 'stop')) this.memory.require(instance, action);
   }

@@ -1,9 +1,10 @@
 import { Injectable } from '@nestjs/common';
 import { countInstancesByMember } from '@incus/db/repositories/cluster/cluster-groups.repository.js';
 import type { Commit, Revision, Store, View } from '@incus/db/store/store.js';
+import { withoutKeptReady } from '@incus/db/repositories/instances/kept-ready.repository.js';
 import { StoreOf } from '../../core/store.port.js';
 
-/** How many instances each member has. It counts once, and then follows the commits. */
+/** How many instances each member has, without those that it keeps ready. It counts once, and then follows the commits. */
 @Injectable()
 export class InstanceCounts {
   private kept: { revision: Revision; readonly counts: Map<number, number> } | undefined;
@@ -16,7 +17,7 @@ export class InstanceCounts {
     if (!this.isWatching) this.store.watch((commit) => this.hear(commit), { onGap: () => (this.kept = undefined) });
     this.isWatching = true;
     if (this.kept?.revision !== view.revision) this.kept = { revision: view.revision, counts: new Map(countInstancesByMember(view)) };
-    return this.kept.counts;
+    return withoutKeptReady(view, this.kept.counts);
   }
 
   private hear({ revision, changes }: Commit): void {

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
-import { coded } from '@incus/base/standard-refusal.js';
+import { coded, standardRefusalOf } from '@incus/base/standard-refusal.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
@@ -27,6 +27,9 @@ export interface ChosenPlace {
 
 /** The timeout for validation on the other member, which does not include an image download. */
 const ANSWER_MS = 60_000;
+const ATTEMPTS_MAX = 3;
+
+const isEvacuation = (error: unknown): boolean => error instanceof Error && standardRefusalOf(error) === 'member-evacuated';
 
 /** Chooses the cluster member for a new instance, and forwards the request to it. */
 @Injectable()
@@ -39,6 +42,22 @@ export class InstancePlacement {
     @Inject(PlacementPlanner) private readonly planner: PlacementPlanner,
     @Log private readonly log: Log,
   ) {}
+
+  /**
+   * Chooses a member, and forwards the request unless it is this one. It chooses again if an evacuation has begun there since.
+   * @returns With the operation that a different member began. @throws Fault as {@link choose}, or as that member
+   */
+  async place(caller: Caller, asked: InstancesPost, target: string): Promise<{ post: InstancesPost; elsewhere?: OperationRecord }> {
+    const isFree = target === '' || target.startsWith('@');
+    for (let attempt = 1; ; attempt++) {
+      try {
+        const { node, post } = await this.choose(caller, asked, target);
+        return node === undefined ? { post } : { post, elsewhere: await this.forward(caller, node, post) };
+      } catch (error) {
+        if (!isFree || attempt === ATTEMPTS_MAX || !isEvacuation(error)) throw error;
+      }
+    }
+  }
 
   /**
    * @param target A member's name, `@GROUP`, or empty.
@@ -72,7 +91,7 @@ export class InstancePlacement {
   }
 
   /** Forwards a request. @returns The operation that the other member began. */
-  async forward(caller: Caller, node: NodeRecord, post: InstancesPost): Promise<OperationRecord> {
+  private async forward(caller: Caller, node: NodeRecord, post: InstancesPost): Promise<OperationRecord> {
     const path = `/1.0/instances?project=${encodeURIComponent(caller.project)}&target=${encodeURIComponent(node.name)}`;
     return this.peers.ask<OperationRecord>(node, { method: 'POST', path, body: post, timeoutMs: ANSWER_MS }, caller);
   }

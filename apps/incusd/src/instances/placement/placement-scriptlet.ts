@@ -10,6 +10,8 @@ import type { Store } from '@incus/db/store/store.js';
 import { ScriptError } from '@incus/scheduler/starlark/script-error.js';
 import { Scriptlet } from '@incus/scheduler/starlark/scriptlet.js';
 import { fromData, type HostCall, quoted, textOf, type Value } from '@incus/scheduler/starlark/values.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import { isKeptReady } from '@incus/api/instances/lifetime.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { Log } from '../../core/log.js';
@@ -125,7 +127,7 @@ export class PlacementScriptlet {
     if (question.arguments[0] === 'group')
       return valueOf((data as ClusterMember[]).filter(({ groups }) => first === '' || groups.includes(first)));
     if (question.arguments[1] !== 'location') return valueOf(data);
-    const there = (data as readonly { readonly location: string }[]).filter((one) => location === '' || one.location === location);
+    const there = (data as readonly Instance[]).filter((one) => (location === '' || one.location === location) && !isKeptReady(one.config));
     return valueOf(question.arguments.length === 3 ? there.length : there);
   }
 

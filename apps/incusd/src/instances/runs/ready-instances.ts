@@ -9,28 +9,27 @@ import { memberRefusal } from '@incus/db/repositories/admission/project-rules.js
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { snapshotCounts } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { type Caller, daemonIn } from '../../core/access/caller.js';
 import { demandReferences } from '../../core/access/referenced-objects.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
-import { requestedProfiles } from '../core/requested-profiles.js';
 import { ImageSource, isRemote, type SourceImage } from '../images/image-source.port.js';
 import { InstancePlacement } from '../placement/instance-placement.service.js';
 import { READY_KEY } from '../spec/volatile-keys.js';
 import { type HeldInstance, RunInstances } from './run-instances.js';
+import { originOf, type ReadyOrigin } from './ready-origin.js';
 
 export interface ReadyInstance {
   readonly held: HeldInstance;
   /** As it was at its start. */
   readonly instance: InstanceRecord;
+  /** As it was before its creation. */
+  readonly origin: ReadyOrigin;
   /** Names its entry of `run.ready`. */
   readonly entry: string;
 }
-
-export const isMadeFrom = ({ instance }: ReadyInstance, image: SourceImage, profiles: readonly string[] | null): boolean =>
-  instance.config['volatile.base_image'] === image.fingerprint &&
-  isDeepStrictEqual([...instance.profiles], [...(profiles ?? image.profiles ?? ['default'])]);
 
 /** Whether a request chooses nothing but an image, its profiles and a lifetime. */
 const isPlain = (post: InstancesPost): boolean =>
@@ -67,8 +66,9 @@ export class ReadyInstances {
       : this.images.find(caller, post.source));
     if (image === undefined || (post.type || image.type) !== image.type) return undefined;
     // A creation does not take the profiles of a remote image.
-    const profiles = post.profiles ?? (isRemote(post.source) ? ['default'] : null);
-    const found = ofProject().find((one) => isMadeFrom(one, image, profiles) && this.isIdle(one));
+    const profiles = post.profiles ?? (isRemote(post.source) ? ['default'] : undefined);
+    const isFit = (view: View, one: ReadyInstance): boolean => this.isFit(view, one, image, profiles);
+    const found = this.store.readNow((view) => ofProject().find((one) => this.isIdle(one) && isFit(view, one)));
     if (found === undefined) return undefined;
     validateInstanceConfig(image.type, post.config, { isExpanded: false });
     this.store.readNow((view) => {
@@ -77,7 +77,7 @@ export class ReadyInstances {
     });
     this.waiting.delete(found);
     try {
-      return await this.instances.handOver(caller, found.instance, post.config, (view) => this.isUntouched(view, found));
+      return await this.instances.handOver(caller, found.instance, post.config, (view) => isFit(view, found));
     } finally {
       // It deletes the instance unless the run has it.
       void found.held.release();
@@ -99,11 +99,9 @@ export class ReadyInstances {
     return this.instances.launch(caller, post, { timeout: 0, no_wait: false }, 'ready');
   }
 
-  /** Call before a launch. @returns Whether the image's profiles have changed since, which the start may have missed. */
-  watchProfiles(project: string, { profiles }: SourceImage): () => boolean {
-    const read = () => this.store.readNow((view) => requestedProfiles(view, project, profiles ?? ['default']));
-    const before = read();
-    return () => !isDeepStrictEqual(read(), before);
+  /** @throws Fault `not-found` for a missing profile */
+  originOf(view: View, project: string, image: SourceImage, profiles = image.profiles ?? ['default']): ReadyOrigin {
+    return originOf(view, this.thisMember, project, image, profiles);
   }
 
   /** @param name An alias or a fingerprint. @throws Fault `not-found` */
@@ -116,9 +114,13 @@ export class ReadyInstances {
     return this.runtime.isRunning(id) && !this.runtime.isFrozen(id) && !this.runtime.isFailing(id);
   }
 
-  isUntouched(view: View, one: ReadyInstance): boolean {
-    const now = findInstanceById(view, one.instance.id);
-    return now !== undefined && this.isRunning(one) && isDeepStrictEqual(settingsOf(now), settingsOf(one.instance));
+  /** Whether it runs as it was started, and a creation from the image would give the same guest now. */
+  isFit(view: View, one: ReadyInstance, image: SourceImage, profiles = image.profiles ?? ['default']): boolean {
+    const { instance, origin } = one;
+    const now = findInstanceById(view, instance.id);
+    if (now === undefined || !this.isRunning(one) || !isDeepStrictEqual(settingsOf(now), settingsOf(instance))) return false;
+    if (!isDeepStrictEqual([...now.profiles], [...profiles]) || snapshotCounts(view, [now.id]).get(now.id)) return false;
+    return isDeepStrictEqual(this.originOf(view, now.project, image, profiles), origin);
   }
 
   private isIdle({ instance }: ReadyInstance): boolean {

@@ -4,11 +4,12 @@ import { notFound } from '@incus/base/fault.js';
 import type { RunRequest } from '@incus/api/instances/instance-run.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import { newLifetime } from '@incus/api/instances/lifetime-rules.js';
-import { isLifetimeKey, LIFETIME_KEYS } from '@incus/api/instances/lifetime.js';
+import { HOLDER_PREFIXES, isLifetimeKey, LIFETIME_KEYS } from '@incus/api/instances/lifetime.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { findInstance, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
+import { requireInstanceAllowed } from '@incus/db/repositories/admission/admission.js';
 import type { Caller } from '../../core/access/caller.js';
 import { type TrustedClock, TrustedClockOf } from '../../core/member/trusted-clock.js';
 import { StoreOf } from '../../core/store.port.js';
@@ -54,7 +55,7 @@ export class RunInstances {
 
   /** Resolves when the creation has begun. @throws Fault if it is refused */
   async launch(caller: Caller, post: InstancesPost, request: RunRequest, purpose: 'run' | 'ready'): Promise<HeldInstance> {
-    const holder = `${purpose}/${randomUUID()}`;
+    const holder = `${HOLDER_PREFIXES[purpose]}${randomUUID()}`;
     const name = post.name || `run-${holder.slice(-12)}`;
     const own = { ...post, name, config: { ...OWN_KEYS, ...post.config }, ephemeral: false, start: true };
     const creation = await this.holding(holder, () => this.creation.create(caller, own, holder));
@@ -76,6 +77,7 @@ export class RunInstances {
   /**
    * Gives an instance to a run, with a lifetime that begins now.
    * @param isFit Asked in the transaction, while holding the instance's lock. @returns Undefined if it said no.
+   * @throws Fault if the project has no room for a further instance
    */
   async handOver(
     caller: Caller,
@@ -84,7 +86,7 @@ export class RunInstances {
     isFit: (view: View) => boolean,
   ): Promise<HeldInstance | undefined> {
     const { id, name, project, config } = instance;
-    const holder = `run/${randomUUID()}`;
+    const holder = `${HOLDER_PREFIXES.run}${randomUUID()}`;
     const cleared = Object.fromEntries(
       Object.keys(config)
         .filter(isLifetimeKey)
@@ -94,6 +96,8 @@ export class RunInstances {
     const write = (): Promise<boolean> =>
       this.store.transaction(async (tx) => {
         if (!isFit(tx)) return false;
+        // It has not counted against the project's limits so far.
+        requireInstanceAllowed(tx, { before: undefined, after: instance });
         const lifetime = newLifetime(getProject(tx, project).config, asked, nowMs);
         patchInstanceConfig(tx, id, { ...cleared, ...lifetime, [LIFETIME_KEYS.holder]: holder });
         tx.emit(eventOf(caller, 'instance-updated', instance, { reason: 'run-began' }));

@@ -32,14 +32,10 @@ export class RunsService {
       throw invalid('A run needs an image', because('invalid-value', 'source', { label: 'Name an image as the source' }));
   }
 
-  /** @returns Undefined if no such instance is ready. */
-  async withKeptReady(caller: Caller, post: InstancesPost): Promise<Operation | undefined> {
-    const held = await this.ready.claim(caller, post);
-    return held && this.lend(caller, held);
-  }
-
+  /** On the member that was chosen for the run. */
   async begin(caller: Caller, post: InstancesPost, request: RunRequest): Promise<Operation> {
-    return (await this.withKeptReady(caller, post)) ?? this.lend(caller, await this.instances.launch(caller, post, request, 'run'));
+    const held = (await this.ready.claim(caller, post)) ?? (await this.instances.launch(caller, post, request, 'run'));
+    return this.lend(caller, held);
   }
 
   private lend(caller: Caller, held: HeldInstance): Operation {

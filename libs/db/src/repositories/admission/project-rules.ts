@@ -11,7 +11,6 @@ import {
 import {
   addsToSums,
   checkLimits,
-  type CountedInstance,
   type CountedObjects,
   type CountedProfile,
   type CountedVolume,
@@ -21,9 +20,10 @@ import {
 import { allowedGroups, blocks, checkRestrictions, isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import { networkTypeOfCode } from '@incus/api/networks/network-types.js';
 import { overQuota, restrictedBy } from '@incus/api/projects/project-remedies.js';
+import { isKeptReady } from '@incus/api/instances/lifetime.js';
 import { configJson, parseConfig } from '../core/config-rows.js';
 import { findNodeById } from '../cluster/nodes.repository.js';
-import { contentsOf, contentsWithoutInstances, instanceCountsOf } from '../projects/project-contents.repository.js';
+import { contentsOf, contentsWithoutInstances, countedInstance, instanceCountsOf } from '../projects/project-contents.repository.js';
 import { effectiveProjectOf, findProject, type ProjectRecord } from '../projects/projects.repository.js';
 import { TYPES } from '../storage/storage-volume-rows.js';
 import type { View } from '../../store/store.js';
@@ -48,7 +48,9 @@ export function requireProjectRules(view: View, name: string, attempted: string,
   const project = findProject(view, name);
   if (project === undefined || !hasRules(project)) return;
   const { instances = [], profile, volume, exportBytes = 0 } = change;
-  const [before, after] = [side(change, 'before'), side(change, 'after')];
+  // One that is kept ready gives way afterwards: see `ReadyRoom`.
+  const counted = { ...change, instances: instances.filter((one) => one.before === undefined || !isKeptReady(one.before.config)) };
+  const [before, after] = [side(counted, 'before'), side(counted, 'after')];
   const replaced = new Set(before.instances.map((instance) => instance.name));
   // Restrictions judge everything in the project. Limits need the other instances only for a sum that grows.
   const needsAll = isRestrictedProject(project.config) || addsToSums(project, before, after);
@@ -77,13 +79,7 @@ export function requireProjectRules(view: View, name: string, attempted: string,
 }
 
 function side({ instances = [], volume }: ProjectChange, which: 'before' | 'after'): CountedObjects {
-  const counted = ({ name, type, expandedConfig, expandedDevices }: JudgedInstance): CountedInstance => ({
-    name,
-    type,
-    config: expandedConfig,
-    devices: expandedDevices,
-  });
-  return { instances: instances.flatMap((change) => change[which] ?? []).map(counted), volumes: [volume?.[which] ?? []].flat() };
+  return { instances: instances.flatMap((change) => change[which] ?? []).map(countedInstance), volumes: [volume?.[which] ?? []].flat() };
 }
 
 /** For the configuration of a volume of any type, before the volume is mounted with it. @throws Fault `invalid` */

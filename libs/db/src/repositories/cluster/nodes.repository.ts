@@ -10,6 +10,7 @@ import { IS_SHARED } from '../storage/storage-volume-rows.js';
 import { listBuckets } from '../storage/storage-bucket-rows.js';
 import { keepLastingWarnings } from '../server/warnings.repository.js';
 import { followRename } from '../core/followed-renames.js';
+import { NOT_KEPT_READY } from '../instances/kept-ready.repository.js';
 
 /** Numbers in the `state` column, as Incus has them. A pending member is joining: nobody is shown it yet. */
 export const NODE_STATES = { created: 0, pending: 1, evacuated: 2, evacuating: 3, restoring: 4 } as const;
@@ -319,7 +320,7 @@ export const UNSAVED_DATA = 'data from a failover or a move that is not saved ye
 /** What keeps a member from being removed without force. */
 export function isNodeInUse(view: View, id: number): string | undefined {
   const has = (sql: string): boolean => view.get(sql, id) !== undefined;
-  if (has('SELECT 1 FROM instances WHERE node_id = ?')) return 'instances';
+  if (has(`SELECT 1 FROM instances i WHERE node_id = ? AND ${NOT_KEPT_READY}`)) return 'instances';
   if (has(ONLY_ON_NODE)) return 'images';
   const volumes = 'storage_volumes v JOIN storage_pools sp ON sp.id = v.storage_pool_id';
   if (has(`SELECT 1 FROM ${volumes} WHERE v.type = 2 AND v.node_id = ? AND NOT ${IS_SHARED}`)) return 'custom volumes';

@@ -17,6 +17,7 @@ import { chargedBytesOf } from '../images/image-charges.repository.js';
 import { exportBytesOf } from '../storage/exports.repository.js';
 import { mayBeService, policyOfService } from '../stacks/stack-policy.repository.js';
 import { sharedFact } from '../../store/shared-facts.js';
+import { KEPT_READY, NOT_KEPT_READY } from '../instances/kept-ready.repository.js';
 
 /** Numbers of types, as in the `type` columns of instances and volumes. */
 const VIRTUAL_MACHINE = 1;
@@ -29,7 +30,7 @@ export function projectContents(view: View, name: string): ProjectContents {
   return contentsOf(view, project, instances);
 }
 
-const instancesOf = (view: View, { id }: ProjectRecord): JudgedInstance[] => judgedInstances(view, 'pr.id = ?', [id]);
+const instancesOf = (view: View, { id }: ProjectRecord): JudgedInstance[] => judgedInstances(view, `pr.id = ? AND ${NOT_KEPT_READY}`, [id]);
 
 function withStackKeys(view: View, instance: JudgedInstance): JudgedInstance {
   const { id, config, expandedConfig } = instance;
@@ -39,24 +40,21 @@ function withStackKeys(view: View, instance: JudgedInstance): JudgedInstance {
 
 /** @param instances By default without the keys of their stacks: a forbidden key that a stack has adopted must not block its own removal. */
 export function contentsOf(view: View, project: ProjectRecord, instances = instancesOf(view, project)): ProjectContents {
-  return {
-    ...contentsWithoutInstances(view, project),
-    instances: instances.map(
-      ({ name, type, expandedConfig, expandedDevices }): CountedInstance => ({
-        name,
-        type,
-        config: expandedConfig,
-        devices: expandedDevices,
-      }),
-    ),
-  };
+  return { ...contentsWithoutInstances(view, project), instances: instances.map(countedInstance) };
 }
+
+export const countedInstance = ({ name, type, expandedConfig, expandedDevices }: JudgedInstance): CountedInstance => ({
+  name,
+  type,
+  config: expandedConfig,
+  devices: expandedDevices,
+});
 
 /** How many instances of each type a project has. @param without The names of those that do not count. */
 export function instanceCountsOf(view: View, project: ProjectRecord, without: readonly string[]): Record<CountedInstance['type'], number> {
   const row = view.get<{ instances: number; vms: number }>(
-    `SELECT count(*) AS instances, total(type = ${VIRTUAL_MACHINE}) AS vms FROM instances
-     WHERE project_id = ? AND name NOT IN (SELECT value FROM json_each(?))`,
+    `SELECT count(*) AS instances, total(type = ${VIRTUAL_MACHINE}) AS vms FROM instances i
+     WHERE project_id = ? AND name NOT IN (SELECT value FROM json_each(?)) AND NOT ${KEPT_READY}`,
     project.id,
     JSON.stringify(without),
   );
@@ -128,7 +126,7 @@ export function countedForms(view: View, ids: readonly number[]): { id: number; 
   const devices = devicesJson('instances', 'instance_id', 'instance_device_id', 'i.id');
   return view.all(
     `SELECT i.id, i.project_id AS projectId, json_array(i.type, json((${profiles})), (${config}) || '', ${devices} || '') AS form
-     FROM json_each(?) wanted CROSS JOIN instances i ON i.id = wanted.value`,
+     FROM json_each(?) wanted CROSS JOIN instances i ON i.id = wanted.value WHERE ${NOT_KEPT_READY}`,
     JSON.stringify(ids),
   );
 }

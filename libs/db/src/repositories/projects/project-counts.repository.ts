@@ -1,5 +1,6 @@
 /** What projects hold, and which changed rows alter that. */
 import { COUNTED_KEYS } from '@incus/api/projects/project-limits.js';
+import { LIFETIME_KEYS } from '@incus/api/instances/lifetime.js';
 import type { CapturedChange, CellValue } from '../../store/capture.js';
 import type { View } from '../../store/store.js';
 import { ownersOf } from '../instances/instance-changes.js';
@@ -30,11 +31,16 @@ export function instanceIdsOf(view: View, kind: 'project' | 'profile', id: numbe
   return view.all<{ id: number }>(sql, id).map((row) => row.id);
 }
 
+export const projectIdOfInstance = (view: View, id: number): number | undefined =>
+  view.get<{ id: number }>('SELECT project_id AS id FROM instances WHERE id = ?', id)?.id;
+
 /** `rest`: what a project holds besides instances. Without an ID, that of any project. */
 export type UsageChange =
   | { readonly of: 'instance' | 'profile' | 'project'; readonly id: number }
   | { readonly of: 'rest'; readonly projectId: number | undefined };
 
+/** An instance that was kept ready counts once a run holds it. */
+const USAGE_KEYS = [...COUNTED_KEYS, LIFETIME_KEYS.holder];
 const OF_INSTANCES = /^(instances|instances_profiles|(instances|profiles)_devices(_config)?|projects|projects_config)$/;
 const OF_THE_REST =
   /^(images|images_charges|profiles|networks|storage_pools|storage_buckets|(instances|storage_volumes|storage_buckets)_backups)$/;
@@ -51,7 +57,7 @@ export function usageChangesOf(view: View, change: CapturedChange): UsageChange[
   const { table, before, after } = change;
   const rows = [before, after].filter((row) => row !== undefined);
   const hasKey = (keys: readonly string[]): boolean => rows.some(({ key }) => keys.includes(String(key)));
-  if (OF_INSTANCES.test(table) || (/^(instances|profiles)_config$/.test(table) && hasKey(COUNTED_KEYS))) {
+  if (OF_INSTANCES.test(table) || (/^(instances|profiles)_config$/.test(table) && hasKey(USAGE_KEYS))) {
     const owners = (ownersOf(view, change) ?? []).flatMap((owner) => (owner.kind === 'tie' ? [] : { of: owner.kind, id: owner.id }));
     // The exports of an instance go with it to a different project.
     const hasMoved = table === 'instances' && rows.length === 2 && before?.['project_id'] !== after?.['project_id'];

@@ -1,5 +1,5 @@
 import { type ReactNode, useState } from 'react';
-import { LIFETIME_KEYS, lifetimeOf } from '@incus/api/instances/lifetime.js';
+import { isKeptReady, LIFETIME_KEYS, lifetimeOf } from '@incus/api/instances/lifetime.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { request } from '../../../api/requests.js';
 import { incus, projectFlag } from '../../../text/commands.js';
@@ -14,7 +14,7 @@ import type { TabProps } from './tab.js';
 /** Says when and how an instance ends. Nothing for one that stays. */
 export function LifetimeNotice({ instance, may }: TabProps): ReactNode {
   const holder = instance.config[LIFETIME_KEYS.holder] ?? '';
-  if (holder.startsWith('ready/')) return <Notice>This instance is kept ready for a run, and cannot be used before it.</Notice>;
+  if (isKeptReady(instance.config)) return <Notice>This instance is kept ready for a run, and cannot be used before it.</Notice>;
   const ofRun = holder !== '' && 'This instance is deleted when its run ends. ';
   const lifetime = lifetimeOf(instance.config);
   if (lifetime === undefined) return ofRun && <Notice tone="warning">{ofRun}</Notice>;
