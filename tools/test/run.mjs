@@ -27,6 +27,8 @@ const MAX_GUESTS = 2;
  * stock programs would collect garbage just before they exit.
  */
 const FASTER_STARTS = { NODE_EXTRA_CA_CERTS: undefined, GOGC: '400' };
+/** See `test/fixtures/short-lived.ts`. The suites that only `test:all` runs keep the shipped settings, and some of them measure those. */
+const SHORT_LIVED_DAEMONS = { INCUS_TEST_SHORT_LIVED: '1' };
 /** The compiler and the linter are Go programs that keep most of what they allocate. */
 const RARER_GO_GC = { GOGC: '400', GOMEMLIMIT: `${Math.floor(totalmem() / 4)}` };
 
@@ -171,6 +173,7 @@ export class TestRun {
     const limitMs = Math.max(...tasks.map(limitMsOf));
     if (command !== undefined) return [await runCommand(command, { ...env, ...(tier === 'check' ? RARER_GO_GC : {}) }, limitMs)];
     const files = tasks.flatMap(({ file }) => file ?? []);
-    return runJest({ files, env: { ...env, ...FASTER_STARTS }, ownNetwork: this.#tier !== 'check' && this.#ownsHost, limitMs });
+    const savings = { ...FASTER_STARTS, ...(tier === 'all' ? {} : SHORT_LIVED_DAEMONS) };
+    return runJest({ files, env: { ...env, ...savings }, ownNetwork: this.#tier !== 'check' && this.#ownsHost, limitMs });
   }
 }

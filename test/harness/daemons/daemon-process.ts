@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { asShortLived } from '../../fixtures/short-lived.js';
 import { until } from '../../fixtures/until.js';
 import { Api } from './api-call.js';
 
@@ -46,7 +47,8 @@ export class DaemonProcess {
     const output = openSync(join(dir, 'daemon.out'), 'a');
     const [first, ...rest] = [...on, program, '--logfile', join(dir, 'daemon.log'), ...flags];
     if (first === undefined) throw new Error('there is a program');
-    const child = spawn(first, rest, { env: { ...process.env, ...environment, INCUS_DIR: dir }, stdio: ['ignore', output, output] });
+    const env = asShortLived({ ...process.env, ...environment, INCUS_DIR: dir });
+    const child = spawn(first, rest, { env, stdio: ['ignore', output, output] });
     closeSync(output);
     this.child = child;
     this.isExpectedToEnd = false;
