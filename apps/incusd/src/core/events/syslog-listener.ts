@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { Injectable } from '@nestjs/common';
 import type { EventLogging } from '@incus/api/server/event.js';
-import { Fault } from '@incus/base/fault.js';
 import { launchAttached } from '@incus/drivers/host/helpers/launch.js';
 import { type AttachedRun, Helper } from '@incus/drivers/host/helpers/supervisor.js';
 import { SESSION } from '@incus/drivers/host/programs/process.js';
@@ -48,7 +47,6 @@ export class SyslogListener {
       const event = aclEvent(line);
       if (event !== undefined) this.events.publish('network-acl', '', event);
     };
-    const failure = (reason: string): Fault => new Fault('internal', `Failed listening on ${path}: ${reason}`);
-    return launchAttached([sidecar, 'datagrams', path], SESSION, hear, failure);
+    return launchAttached([sidecar, 'datagrams', path], SESSION, hear, `Failed listening on ${path}`);
   }
 }

@@ -1,4 +1,3 @@
-import { Fault } from '@incus/base/fault.js';
 import { ESSENTIAL } from '../programs/process.js';
 import { launchAttached } from './launch.js';
 import type { AttachedRun } from './supervisor.js';
@@ -21,7 +20,7 @@ export type HostEvent =
   | { readonly kind: 'table' | 'lost' };
 
 /** Turns the lines of `incus-sidecar monitor` into events. What a transaction deletes and creates again is not reported. */
-export function monitorLines(hear: (event: HostEvent) => void): (line: string) => void {
+function monitorLines(hear: (event: HostEvent) => void): (line: string) => void {
   const removed = new Set<string>();
   return (line) => {
     const [kind = ''] = line.split(' ', 1);
@@ -39,6 +38,5 @@ export function monitorLines(hear: (event: HostEvent) => void): (line: string) =
 
 /** Subscribes to the kernel's events about interfaces, and the nftables tables of one name. @throws Fault if the kernel refuses */
 export function openHostMonitor(sidecarPath: string, table: string, hear: (event: HostEvent) => void): Promise<AttachedRun> {
-  const failure = (reason: string): Fault => new Fault('internal', `Failed to subscribe to the events of the kernel: ${reason}`);
-  return launchAttached([sidecarPath, 'monitor', table], ESSENTIAL, monitorLines(hear), failure);
+  return launchAttached([sidecarPath, 'monitor', table], ESSENTIAL, monitorLines(hear), 'Failed to subscribe to the events of the kernel');
 }

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import type { Writable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Fault, messageOf } from '@incus/base/fault.js';
+import { Fault, messageOf } from '@incus/base/fault.js';
 import { type DetachedOptions, inspectProcess, isRunning, type ProcessIdentity, signalProcess, startDetached } from '../kernel/detached.js';
 import { readFile } from '../lanes/files.js';
 import { leaveService } from '../programs/own-protection.js';
@@ -14,7 +14,9 @@ import type { AttachedRun } from './supervisor.js';
 const READY_WAIT_MS = 10_000;
 const POLL_MS = 5;
 
-type Command = readonly [string, ...string[]];
+export type Command = readonly [string, ...string[]];
+/** The start of the error message, which the program's reason ends. A function makes the whole error. */
+type Failure = string | (() => Promise<Fault>);
 type Readiness = (process: ProcessIdentity) => boolean | Promise<boolean>;
 
 interface DetachedLaunch extends DetachedOptions {
@@ -24,6 +26,10 @@ interface DetachedLaunch extends DetachedOptions {
   readonly waitMs?: number;
   /** @param how Its exit status, or "no answer". */
   readonly failure: (how: string, output: string) => Fault;
+}
+
+async function fail(failure: Failure, reason: string): Promise<never> {
+  throw typeof failure === 'string' ? new Fault('internal', `${failure}: ${reason}`) : await failure();
 }
 
 /** The reason of a failed start, for programs whose last line says it. */
@@ -55,12 +61,12 @@ export async function launchDetached(argv: Command, launch: DetachedLaunch): Pro
 export async function launchForking(
   argv: Command,
   record: string,
-  failure: (reason: string) => Fault | Promise<Fault>,
+  failure: Failure,
   options: Pick<StreamOptions, 'env' | 'cwd'> = {},
 ): Promise<ProcessIdentity & { readonly stdout: string }> {
   const { exitCode, stdout, stderr } = await run(argv, options);
   const process = exitCode === 0 ? readHelperRecord(record) : undefined;
-  if (process === undefined) throw await failure(stderr.trim() || (exitCode === 0 ? 'it ended at once' : `exit status ${exitCode}`));
+  if (process === undefined) return fail(failure, stderr.trim() || (exitCode === 0 ? 'it ended at once' : `exit status ${exitCode}`));
   leaveService(process.pid);
   return { ...process, stdout };
 }
@@ -77,7 +83,7 @@ export async function launchAttached(
   argv: Command,
   options: StreamOptions,
   hear: (line: string) => void,
-  failure?: (reason: string) => Fault,
+  failure?: Failure,
 ): Promise<LineRun> {
   const { pid, stdin, stdout, stderr, exited } = await start(argv, { ...options, env: {} });
   let complaint = '';
@@ -85,7 +91,7 @@ export async function launchAttached(
   const lines = createInterface({ input: stdout }).on('line', hear);
   // If the broker is lost, the exit can no longer be reported, and the process may still run.
   const ended = exited.then((status) => complaint || `exit status ${status}`, messageOf).finally(() => stdin.end());
-  if (failure !== undefined) await Promise.race([once(lines, 'line'), ended.then((reason) => Promise.reject(failure(reason)))]);
+  if (failure !== undefined) await Promise.race([once(lines, 'line'), ended.then((reason) => fail(failure, reason))]);
   const stop = (): Promise<unknown> => {
     stdin.end();
     return ended;

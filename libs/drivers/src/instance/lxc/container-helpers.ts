@@ -105,7 +105,7 @@ export class ContainerHelpers {
     const { sidecarPath, dir, interceptLog, interceptRecord } = this.files;
     const { record, groups } = this.container;
     const processes = [record.init, record.monitor].flatMap(({ pid, startTicks }) => [String(pid), startTicks]);
-    const failure = (reason: string): Fault => new Fault('internal', `Failed to start system call interception: ${reason}`);
+    const failure = 'Failed to start system call interception';
     return launchForking([sidecarPath, 'intercept', dir, interceptLog, ...processes, ...joinableGroups(groups)], interceptRecord, failure);
   }
 
@@ -117,7 +117,7 @@ export class ContainerHelpers {
   }
 
   private startStamps(): Promise<ProcessIdentity> {
-    const failure = (reason: string): Fault => new Fault('internal', `Failed to record the times of output: ${reason}`);
+    const failure = 'Failed to record the times of output';
     return launchForking(stampsCommandOf(this.files, this.application), this.application.stampsRecord, failure, this.asHook());
   }
 

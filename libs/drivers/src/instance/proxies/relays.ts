@@ -1,6 +1,5 @@
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { Fault } from '@incus/base/fault.js';
 import { readHelperRecord } from '../../host/helpers/helper-record.js';
 import { launchForking } from '../../host/helpers/launch.js';
 import { type GuestPlan, Helper } from '../../host/helpers/supervisor.js';
@@ -46,8 +45,7 @@ export class Relays {
     const record = this.recordOf(device);
     const start = async (): Promise<ProcessIdentity> => {
       await mkdir(join(this.paths.logDir, this.owner.name), { recursive: true, mode: 0o700 });
-      const failure = (reason: string): Fault => new Fault('internal', `Failed to start device "${device}": ${reason}`);
-      return launchForking([this.paths.sidecarPath, ...words], record, failure);
+      return launchForking([this.paths.sidecarPath, ...words], record, `Failed to start device "${device}"`);
     };
     const helper = new Helper({ ...this.owner, kind: 'relay', device, find: () => readHelperRecord(record), start });
     this.byDevice.set(device, { helper, words });

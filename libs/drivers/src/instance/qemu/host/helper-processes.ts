@@ -4,7 +4,7 @@ import { Fault } from '@incus/base/fault.js';
 import { readSmallFile } from '../../../host/files/if-present.js';
 import { HelperGroup, removeHelperGroup } from '../../../host/helpers/helper-group.js';
 import { killRecorded, readHelperRecord, writeHelperRecord } from '../../../host/helpers/helper-record.js';
-import { launchDetached, launchForking, withLastLine } from '../../../host/helpers/launch.js';
+import { type Command, launchDetached, launchForking, withLastLine } from '../../../host/helpers/launch.js';
 import { Helper } from '../../../host/helpers/supervisor.js';
 import type { ProcessIdentity } from '../../../host/kernel/detached.js';
 import { existsSync, readdirSync, rmSync } from '../../../host/lanes/blocking.js';
@@ -17,12 +17,11 @@ export const VSOCK_RECORD = 'agent-vsock.pid';
 export const VSOCK_SUCCESSOR = 'agent-vsock.json';
 const CPU_PERIOD_US = 100_000;
 
-type Command = readonly [string, ...string[]];
 type DeviceKind = 'virtiofsd' | 'swtpm';
 
 /** @param folder The names of sockets are relative to it, and so they are short. */
 export function launchVsock(sidecarPath: string, folder: string, words: readonly string[]): ReturnType<typeof launchForking> {
-  const failure = (reason: string): Fault => new Fault('internal', `Failed to connect the VM's agent: ${reason}`);
+  const failure = "Failed to connect the VM's agent";
   return launchForking([sidecarPath, 'vsock', VSOCK_RECORD, ...words], join(folder, VSOCK_RECORD), failure, { cwd: folder });
 }
 
