@@ -6,8 +6,8 @@ import { isSecretServerKey } from '@incus/api/server/server-config-keys.js';
 import { serverConfigNow, writeServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../core/access/caller.js';
-import { may } from '../core/access/authorizer.js';
 import { SERVER } from '../core/access/entitlements.js';
+import { seesServerConfig } from '../core/access/rights.js';
 import { visibleConfig } from '../core/access/secret-keys.js';
 import { lifecycleEvent } from '../core/events/event-hub.js';
 import { LocalStoreOf, StoreOf } from '../core/store.port.js';
@@ -47,8 +47,7 @@ export class ServerConfigService {
 
   /** What the configuration holds is not for those who may touch some projects only, and its secrets are for administrators. */
   configFor(caller: Caller): ConfigMap {
-    const isShown = may(caller, 'can_edit', SERVER) || may(caller, 'can_view_sensitive', SERVER);
-    return isShown ? visibleConfig(caller, SERVER, this.config(), isSecretServerKey) : {};
+    return seesServerConfig(caller) ? visibleConfig(caller, SERVER, this.config(), isSecretServerKey) : {};
   }
 
   /** Effective values, defaults included. */

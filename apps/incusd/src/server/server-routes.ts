@@ -1,20 +1,19 @@
-import { portOf, routeName, ROUTES_KEY, routesOf } from '@incus/api/ingress/route-config.js';
-import { routeKeysError } from '@incus/api/ingress/route-rules.js';
+import { portOf, routeName, routesOf } from '@incus/api/ingress/route-config.js';
+import { ROUTE_HELP, routeKeysError } from '@incus/api/ingress/route-rules.js';
 import { ingressSettings } from '@incus/api/ingress/settings.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
-import { because } from '@incus/base/refusal.js';
 import { isListenedOn, listenersOf } from '@incus/drivers/haproxy/ingress/listeners.js';
-
-const HELP = because('invalid-value', `config.${ROUTES_KEY}`, { label: 'Show the options of routes', command: 'incus route add --help' });
 
 /** Checks the routes in the server's own configuration. @param hostAddresses Those of this member. @throws Fault `invalid` */
 export function checkServerRoutes(before: ConfigMap, after: ConfigMap, hostAddresses: readonly string[]): void {
   const error = routeKeysError(after, before, 'server');
-  if (error !== undefined) throw invalid(error, HELP);
-  const circular = circularRoutes(after, hostAddresses).find((name) => !circularRoutes(before, hostAddresses).includes(name));
-  if (circular !== undefined) throw invalid(`Route ${quote(circular)} would lead to the proxy itself. Name the port of its target`, HELP);
+  if (error !== undefined) throw invalid(error, ROUTE_HELP);
+  const known = circularRoutes(before, hostAddresses);
+  const circular = circularRoutes(after, hostAddresses).find((name) => !known.includes(name));
+  if (circular !== undefined)
+    throw invalid(`Route ${quote(circular)} would lead to the proxy itself. Name the port of its target`, ROUTE_HELP);
 }
 
 function circularRoutes(config: ConfigMap, hostAddresses: readonly string[]): string[] {

@@ -1,6 +1,7 @@
 /** Lists of domains, as in `restricted.ingress.domains` and `ingress.private_domains`. A domain includes all names below it. */
 import { type Check, listOf } from '../values/value-checks.js';
 import { DEFAULT_HOST, hostNameError } from './route-config.js';
+import { listItemsOf } from './value-parts.js';
 
 export const GRANTS_KEY = 'restricted.ingress.domains';
 
@@ -10,11 +11,7 @@ export const domainsError: Check = listOf((domain) =>
     : hostNameError(domain.toLowerCase()),
 );
 
-export const parseDomains = (value = ''): string[] =>
-  value
-    .toLowerCase()
-    .split(/[\s,]+/)
-    .filter((domain) => domain !== '');
+export const parseDomains = (value = ''): string[] => listItemsOf(value.toLowerCase());
 
 export const isInDomain = (host: string, domain: string): boolean => host === domain || host.endsWith(`.${domain}`);
 

@@ -3,6 +3,7 @@ import { isTrue, quote } from '../values/go-text.js';
 import type { Check } from '../values/value-checks.js';
 import type { ConfigMap } from '../values/config-map.js';
 import { isRouteOption, type RouteOptionName, type RouteOptions } from './route-options.js';
+import { listItemsOf } from './value-parts.js';
 
 export const ROUTES_KEY = 'ingress.routes';
 export const ROUTES_MAX = 100;
@@ -98,11 +99,9 @@ export function parseRoute(text: string): RouteSpec | string {
   return (host === DEFAULT_HOST ? undefined : hostNameError(host)) ?? { host, path: path || '/', port };
 }
 
-const entriesOf = (value: string): string[] => value.split(/[\s,]+/).filter((entry) => entry !== '');
-
 /** The routes of a value that {@link routesError} has accepted. */
 export const parseRoutes = (value = ''): RouteSpec[] =>
-  entriesOf(value)
+  listItemsOf(value)
     .map(parseRoute)
     .filter((route) => typeof route !== 'string');
 
@@ -161,7 +160,7 @@ export function withRoutes(config: ConfigMap, routes: readonly RouteSpec[]): Con
 
 export const routesError: Check = (value) => {
   const names = new Set<string>();
-  for (const route of entriesOf(value).map(parseRoute)) {
+  for (const route of listItemsOf(value).map(parseRoute)) {
     if (typeof route === 'string') return route;
     if (names.has(routeName(route))) return `Route ${quote(routeName(route))} is listed twice`;
     names.add(routeName(route));

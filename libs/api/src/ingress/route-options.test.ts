@@ -2,15 +2,8 @@ import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import { Seeded } from '../../../../test/simulation/seeded.js';
 import { optionKey, parseRoutes, routesOf, withRoutes } from './route-config.js';
-import {
-  linesOf,
-  mergedOptions,
-  parseHeader,
-  parseRedirect,
-  ROUTE_OPTIONS,
-  type RouteOptionName,
-  type RouteOptions,
-} from './route-options.js';
+import { mergedOptions, parseHeader, parseRedirect, ROUTE_OPTIONS, type RouteOptionName, type RouteOptions } from './route-options.js';
+import { linesOf } from './value-parts.js';
 import { hashedPasswords, parseHash, passwordsError, routeUsersOf } from './route-passwords.js';
 import { routeKeysError, type RouteOwner } from './route-rules.js';
 

@@ -3,6 +3,7 @@ import { parseCidr, parseIp } from '../values/address.js';
 import { isTrue, quote } from '../values/go-text.js';
 import { type Check, isBool, isPort, oneOf } from '../values/value-checks.js';
 import { passwordsError } from './route-passwords.js';
+import { linesOf, listItemsOf } from './value-parts.js';
 
 export const ROUTE_OPTIONS_EXTENSION = 'x_route_options';
 
@@ -25,8 +26,8 @@ const VISITORS_MAX = 64;
 const HEADERS_LENGTH_MAX = 3_000;
 const REDIRECT_LENGTH_MAX = 500;
 
-export const listItemsOf = (value = ''): string[] => value.split(/[\s,]+/).filter((item) => item !== '');
-export const linesOf = (value = ''): string[] => value.split(/\r?\n/).filter((line) => line.trim() !== '');
+/** In `incus route add`, without the dashes. */
+export const flagNameOf = (option: RouteOptionName): string => option.replaceAll('_', '-');
 
 export const isAddressOrSubnet = (text: string): boolean => (parseIp(text) ?? parseCidr(text)) !== undefined;
 

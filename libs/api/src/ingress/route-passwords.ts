@@ -1,6 +1,7 @@
 /** The value of the option `password`. The proxy checks it for every request, so its hash is a fast one (decision 139). */
 import { quote } from '../values/go-text.js';
 import { byteLength, type Check } from '../values/value-checks.js';
+import { linesOf } from './value-parts.js';
 
 // Node and browsers both have these.
 declare const atob: (base64: string) => string;
@@ -32,13 +33,10 @@ export interface RouteUser {
 }
 
 export const routeUsersOf = (value = ''): RouteUser[] =>
-  value
-    .split(/\r?\n/)
-    .filter((line) => line.trim() !== '')
-    .map((line) => {
-      const [name = '', ...rest] = line.split(':');
-      return { name, secret: rest.join(':') };
-    });
+  linesOf(value).map((line) => {
+    const [name = '', ...rest] = line.split(':');
+    return { name, secret: rest.join(':') };
+  });
 
 /** @returns Undefined for a password in the clear. */
 export function parseHash(secret: string): SaltedDigest | undefined {

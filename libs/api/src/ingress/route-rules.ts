@@ -1,4 +1,5 @@
 /** Which routes and options fit together. */
+import { because } from '@incus/base/refusal.js';
 import type { ConfigMap } from '../values/config-map.js';
 import { quote } from '../values/go-text.js';
 import {
@@ -16,6 +17,12 @@ import {
 import { CONSOLE_TARGET, givenOptions, LOCK_OPTIONS, parseRedirect, type RouteOptionName } from './route-options.js';
 
 export type RouteOwner = 'instance' | 'server';
+
+/** The remedy of a refused route. */
+export const ROUTE_HELP = because('invalid-value', `config.${ROUTES_KEY}`, {
+  label: 'Show the options of routes',
+  command: 'incus route add --help',
+});
 
 const OF_PASSTHROUGH: readonly RouteOptionName[] = ['http_port', 'proxy_protocol'];
 const WITH_PASSTHROUGH: readonly RouteOptionName[] = ['passthrough', 'allow', 'shared', 'to', ...OF_PASSTHROUGH];

@@ -3,7 +3,8 @@ import type { ConfigMap } from '../values/config-map.js';
 import { isTrue, quote } from '../values/go-text.js';
 import { type Check, isIp, listOf } from '../values/value-checks.js';
 import type { RouteSpec } from './route-config.js';
-import { isAddressOrSubnet, listItemsOf } from './route-options.js';
+import { isAddressOrSubnet } from './route-options.js';
+import { listItemsOf } from './value-parts.js';
 
 export interface IngressSettings {
   /** `0.0.0.0`, `::` for both families, or single addresses. Empty if there is only the floating address. */

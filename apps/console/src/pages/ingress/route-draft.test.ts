@@ -4,8 +4,18 @@ import { changedOptions, draftOf, optionFlags, optionsOf, type RouteKind } from 
 
 const ROUTE = { host: 'shop.test', path: '/', port: undefined };
 const ALL = {
-  ...{ allow: 'private', password: 'ann:hash', backend: 'h2', redirect: 'other.test', strip_path: 'true', headers: 'A: b' },
-  ...{ plain_http: 'true', passthrough: 'true', http_port: '80', proxy_protocol: 'true', shared: 'true', to: '192.0.2.1' },
+  allow: 'private',
+  password: 'ann:hash',
+  backend: 'h2',
+  redirect: 'other.test',
+  strip_path: 'true',
+  headers: 'A: b',
+  plain_http: 'true',
+  passthrough: 'true',
+  http_port: '80',
+  proxy_protocol: 'true',
+  shared: 'true',
+  to: '192.0.2.1',
 };
 
 test.each<RouteKind>(['serve', 'redirect', 'passthrough'])('the kind %s keeps only options that fit together', (kind) => {

@@ -1,8 +1,8 @@
 /** What the dialog of a route holds, and the options that it stands for. */
 import { DEFAULT_HOST, formatRoutes, isPassthrough, type RouteSpec } from '@incus/api/ingress/route-config.js';
 import {
+  flagNameOf,
   givenOptions,
-  linesOf,
   ROUTE_OPTION_NAMES,
   ROUTE_OPTIONS,
   type RouteOptionName,
@@ -10,6 +10,7 @@ import {
 } from '@incus/api/ingress/route-options.js';
 import { hashedPasswords, passwordsError, routeUsersOf } from '@incus/api/ingress/route-passwords.js';
 import { fitsRoute, type RouteOwner } from '@incus/api/ingress/route-rules.js';
+import { linesOf } from '@incus/api/ingress/value-parts.js';
 import { parseTypedRoute } from '@incus/client/typed-route.js';
 import { withoutEmpty } from '../../text/commands.js';
 
@@ -89,7 +90,7 @@ export async function withHashes(options: RouteOptions, route: string): Promise<
 export const optionFlags = (options: RouteOptions): string[] =>
   ROUTE_OPTION_NAMES.flatMap((name) => {
     const value = options[name];
-    const flag = `--${name.replaceAll('_', '-')}`;
+    const flag = `--${flagNameOf(name)}`;
     if (value === undefined) return [];
     if (ROUTE_OPTIONS[name].type === 'bool') return value === '' ? `${flag}=false` : flag;
     const items = name === 'password' ? routeUsersOf(value).map((user) => user.name) : linesOf(value);

@@ -1,6 +1,7 @@
 import { ExternalLink, Lock } from 'lucide-react';
 import type { ReactNode } from 'react';
-import { CONSOLE_TARGET, givenOptions, listItemsOf } from '@incus/api/ingress/route-options.js';
+import { CONSOLE_TARGET, givenOptions } from '@incus/api/ingress/route-options.js';
+import { listItemsOf } from '@incus/api/ingress/value-parts.js';
 import type { Route, RouteStatus } from '@incus/api/ingress/route.js';
 import { joinHostPort } from '@incus/base/host-port.js';
 import { appendQuery, path } from '@incus/client/calls.js';

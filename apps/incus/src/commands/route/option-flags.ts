@@ -1,9 +1,13 @@
 /** One flag for each option of a route. */
-import { ROUTE_OPTION_NAMES, ROUTE_OPTIONS, type RouteOptionName, type RouteOptions } from '@incus/api/ingress/route-options.js';
+import {
+  flagNameOf,
+  ROUTE_OPTION_NAMES,
+  ROUTE_OPTIONS,
+  type RouteOptionName,
+  type RouteOptions,
+} from '@incus/api/ingress/route-options.js';
 import { type AnyFlag, boolFlag, type FlagSet, listFlag, textFlag } from '../../cli/flags.js';
 import { askHidden } from '../../input/ask-hidden.js';
-
-const flagNameOf = (option: RouteOptionName): string => option.replaceAll('_', '-');
 
 function flagOf(option: RouteOptionName): AnyFlag {
   const { type, about } = ROUTE_OPTIONS[option];

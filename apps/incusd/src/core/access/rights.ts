@@ -10,6 +10,8 @@ import { needOf } from './needs.js';
 export const sees = (caller: Caller, type: ObjectType, project: string, name: string): boolean =>
   may(caller, 'can_view', { type, project, name });
 
+export const seesServerConfig = (caller: Caller): boolean => may(caller, 'can_edit', SERVER) || may(caller, 'can_view_sensitive', SERVER);
+
 const TYPES: Readonly<Record<ProjectFeature, ObjectType>> = {
   images: 'image',
   profiles: 'profile',

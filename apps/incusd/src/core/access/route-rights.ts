@@ -7,13 +7,11 @@ import type { View } from '@incus/db/store/store.js';
 import { may } from './authorizer.js';
 import type { Caller } from './caller.js';
 import { SERVER } from './entitlements.js';
-import { sees } from './rights.js';
+import { sees, seesServerConfig } from './rights.js';
 
 /** A route of the server is part of its configuration. */
 export const seesClaim = (caller: Caller, { project, instance }: RouteClaim): boolean =>
-  instance === ''
-    ? may(caller, 'can_edit', SERVER) || may(caller, 'can_view_sensitive', SERVER)
-    : sees(caller, 'instance', project, instance);
+  instance === '' ? seesServerConfig(caller) : sees(caller, 'instance', project, instance);
 
 /** A new route takes requests from the other routes of its host, and gets their cookies whatever its path. Its options apply to its sharers. */
 export function sharedHostRefusal(view: View, caller: Caller, project: string, host: string): Fault | undefined {

@@ -5,13 +5,12 @@ import { DEFAULT_HOST, isPassthrough, routeName } from '@incus/api/ingress/route
 import {
   BACKEND_PROTOCOLS,
   CONSOLE_TARGET,
-  linesOf,
-  listItemsOf,
   mergedOptions,
   parseHeader,
   parseRedirect,
   type RouteOptions,
 } from '@incus/api/ingress/route-options.js';
+import { linesOf, listItemsOf } from '@incus/api/ingress/value-parts.js';
 import { parseHash, routeUsersOf } from '@incus/api/ingress/route-passwords.js';
 import type { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { isTrue } from '@incus/api/values/go-text.js';

@@ -1,8 +1,7 @@
 import { hash } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
-import { DEFAULT_HOST } from '@incus/api/ingress/route-config.js';
+import { isPassthrough } from '@incus/api/ingress/route-config.js';
 import type { Route, RouteCheck } from '@incus/api/ingress/route.js';
-import { isTrue } from '@incus/api/values/go-text.js';
 import { within } from '@incus/base/within.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -40,13 +39,11 @@ const ON_ITS_WAY: RouteCheck = { status: 'pending', message: 'A request is on it
 
 const keyOf = ({ project, name }: Route): string => `${project} ${name}`;
 const situationOf = ({ backends, options, url }: Route): string => hash('sha256', JSON.stringify([backends, options, url]));
-const passesThrough = ({ host, options }: Route): boolean => host === DEFAULT_HOST || isTrue(options?.passthrough);
-
 /** The other checks say why a request would fail. Passed TLS has no header by which a trial could pass a list. */
 function isWorthTrying(route: Route): boolean {
   const { proxy, certificate, backend } = route.checks;
   if ([proxy, certificate, backend].some(({ status }) => status === 'failed' || status === 'pending')) return false;
-  return !passesThrough(route) || ['any', 'private', LOOPBACK_SUBNETS.join()].includes(route.options?.allow ?? 'any');
+  return !isPassthrough(route) || ['any', 'private', LOOPBACK_SUBNETS.join()].includes(route.options?.allow ?? 'any');
 }
 
 /** The check `request`. Nothing is sent until somebody asks, and a long list is tried in turns (decision 139). */
@@ -114,7 +111,7 @@ export class RouteTrials {
 
   /** A member that does not answer is left out: the other checks and health report that. It never rejects. */
   private async throughAllMembers(all: readonly Route[]): Promise<MemberResult[][]> {
-    const routes = all.map((route): TriedRoute => ({ host: route.host, path: route.path, isPassthrough: passesThrough(route) }));
+    const routes = all.map((route): TriedRoute => ({ host: route.host, path: route.path, isPassthrough: isPassthrough(route) }));
     const [own, others] = await Promise.all([
       within(ANSWER_MS, this.entrance.tryRoutes(routes)).catch((err: unknown) => this.log.warn({ err }, 'could not try the routes')),
       this.peers.callAll('tryRoutes', { routes }, { timeoutMs: ANSWER_MS, skipsWitnesses: true }),

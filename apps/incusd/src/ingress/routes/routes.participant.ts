@@ -1,16 +1,17 @@
 import { routeName } from '@incus/api/ingress/route-config.js';
 import { LOCK_OPTIONS, mergedOptions } from '@incus/api/ingress/route-options.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
-import { overlappingClaims, type RouteClaim, routeClaimsOfInstance } from '@incus/db/repositories/ingress/routes.repository.js';
+import { type RouteClaim, routeClaimsOfInstance } from '@incus/db/repositories/ingress/routes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { type Change, effect, type Participant } from '../../core/changes/participant.js';
+import { claimsOfRoute } from '../../instances/core/shared-routes.js';
 
 const kept = (view: View, { object }: Change<'instance'>) =>
   routeClaimsOfInstance(view, object.id).map((claim) => effect('keep', 'route', routeName(claim)));
 
 function afterDeletion(view: View, claim: RouteClaim): ChangeEffect {
   const name = routeName(claim);
-  const others = overlappingClaims(view, claim.host).filter((other) => other.instanceId !== claim.instanceId && routeName(other) === name);
+  const others = claimsOfRoute(view, claim.project, claim).filter((other) => other.instanceId !== claim.instanceId);
   if (others.length === 0) return effect('delete', 'route', name);
   const lost = LOCK_OPTIONS.filter((option) => claim.options[option] && !mergedOptions(others)[option]);
   return effect('keep', 'route', name, `other instances serve it${lost.length === 0 ? '' : `, without its ${lost.join(' and ')}`}`);

@@ -31,7 +31,7 @@ import type { Tables } from '@incus/db/store/rehearsal.js';
 import { withCheckAsOwnKeys } from '../oci/health-check-keys.js';
 import type { HostPaths } from '../devices/host-paths.js';
 import { ROUTES_KEY } from '@incus/api/ingress/route-config.js';
-import { routeKeysError } from '@incus/api/ingress/route-rules.js';
+import { ROUTE_HELP, routeKeysError } from '@incus/api/ingress/route-rules.js';
 import { because } from '@incus/base/refusal.js';
 
 /** Instance keys that would have no effect. They are refused, because they promise a protection or a permission. */
@@ -220,7 +220,7 @@ function checkConfig(type: InstanceType, given: Layers, { config: stored = {}, i
   if (isArriving === true) return;
   requireUsableMemory(type, keysOfType(type, given.expanded.config), stored);
   const routeError = routeKeysError(given.own.config, stored, 'instance');
-  if (routeError !== undefined) throw invalid(routeError, because('invalid-value', `config.${ROUTES_KEY}`, ROUTE_HELP));
+  if (routeError !== undefined) throw invalid(routeError, ROUTE_HELP);
 }
 
 /** @param type Undefined for a profile. */
@@ -244,8 +244,6 @@ export const isSupportedKey = (key: string): boolean => !UNSUPPORTED_KEYS.some((
 
 /** Long documents are parsed by {@link ConfigChecks.raw}, outside the main thread. */
 const yamlError = (text: string): string | undefined => (text.length > SHORT_DOCUMENT_MAX ? undefined : READERS.yamlError(text));
-
-const ROUTE_HELP = { label: 'Show the options of routes', command: 'incus route add --help' };
 
 /** Every copy of an instance would take the routes of its profiles. */
 function refuseRoutes(profile: ConfigMap): void {

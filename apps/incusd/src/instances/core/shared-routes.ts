@@ -1,6 +1,6 @@
 /** Instances with the same route share its requests. Outside one stack, that is asked for or announced (decision 140). */
 import { routeName, ROUTES_KEY, routesError, routesExcept, routesOf, type RouteSpec } from '@incus/api/ingress/route-config.js';
-import { APPLY_KEYS } from '@incus/api/server/apply.js';
+import { APPLY_KEYS, urlOfMark } from '@incus/api/server/apply.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { overlappingClaims, type RouteClaim } from '@incus/db/repositories/ingress/routes.repository.js';
@@ -33,8 +33,10 @@ export const sharingText = (caller: Caller, route: RouteSpec, others: readonly R
 
 /** `PROJECT/SET`. A copy has the mark of its source, which ends with a different name. */
 function stackOf({ name, config }: Routed): string | undefined {
-  const [, stack, described] = /^(.+) \S*\/([^/?\s]+)(?:\?\S*)?$/.exec(config[APPLY_KEYS.set] ?? '') ?? [];
-  return described === name ? stack : undefined;
+  const mark = config[APPLY_KEYS.set] ?? '';
+  const url = urlOfMark(mark);
+  const stack = mark.slice(0, -url.length - 1);
+  return stack !== '' && url.split('?')[0]?.endsWith(`/${name}`) ? stack : undefined;
 }
 
 /** Warns of the routes that an instance gains and that instances outside its stack have. @param before Its former configuration. */

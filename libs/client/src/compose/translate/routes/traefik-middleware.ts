@@ -1,5 +1,6 @@
 /** What the middleware of a Traefik router does, as the options of a route. What is not understood counts as a protection. */
-import { isAddressOrSubnet, listItemsOf, type RouteOptions } from '@incus/api/ingress/route-options.js';
+import { isAddressOrSubnet, type RouteOptions } from '@incus/api/ingress/route-options.js';
+import { listItemsOf } from '@incus/api/ingress/value-parts.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { given } from '../known-keys.js';
 import type { Router } from './router.js';

@@ -2,13 +2,13 @@
 import { DEFAULT_HOST, formatRoutes, hasTlsBackend, routesError, type RouteSpec } from '@incus/api/ingress/route-config.js';
 import {
   givenOptions,
-  listItemsOf,
   ROUTE_OPTION_NAMES,
   ROUTE_OPTIONS,
   ROUTE_OPTIONS_EXTENSION,
   type RouteOptionName,
   type RouteOptions,
 } from '@incus/api/ingress/route-options.js';
+import { listItemsOf } from '@incus/api/ingress/value-parts.js';
 import { routeProblem } from '@incus/api/ingress/route-rules.js';
 import { ROUTES_EXTENSION } from '@incus/api/ingress/route.js';
 import type { StackLayout } from '@incus/api/server/stack.js';
