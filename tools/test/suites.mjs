@@ -68,9 +68,10 @@ const WITH_DAEMON = ['apps/lxd-to-incus/', 'libs/client/src/incus.', ...below('l
 const BASIC_VM_TESTS = [...system('virtual-machines. machine-'), ...release('machine-nvram-nbd.')];
 const VM_TESTS = [...BASIC_VM_TESTS, ...release('disk-views. machine-life. machine-moves. vm-arm64. vm-hardware. vm-saved-state.')];
 /** Not those that damage the embedded log, or that need a majority of members. */
-const ETCD_TESTS = 'forming healing healing-lxc identity members moves objects openfga rejoin trust'
-  .split(' ')
-  .map((name) => `test/system/cluster-${name}.test.ts`);
+const ETCD_TESTS = [
+  ...system('cluster-forming. cluster-healing-lxc. cluster-identity. cluster-members. cluster-openfga. cluster-trust.'),
+  ...release('cluster-healing. cluster-moves. cluster-objects. cluster-rejoin. cluster-tour.'),
+];
 
 /** The tests of the console then also check the dark theme and the contrast. */
 const WITH_SCREENSHOTS = { INCUS_TEST_SCREENSHOTS: '.build/screenshots' };
@@ -192,7 +193,7 @@ export const SUITES = [
   forRelease('backups', 'all-servers-lost. backup- direct-backups. s3-server.', BACKUPS),
   forRelease('buckets', 'buckets cephobject', daemon('storage/buckets/ protection/backups/'), STORAGE),
   forRelease('ceph', 'ceph-', STORAGE, CLUSTER),
-  forRelease('clients', 'ansible. cli-stock-objects. client-70.', CLIENTS),
+  forRelease('clients', 'ansible. cli-commands-70. cli-stock-objects. client-70.', CLIENTS),
   { ...slow('release/windows', release('windows-client.'), [...CLIENTS, 'tools/package/']), needs: [...BUILT, 'Windows client'] },
   forRelease(
     'cluster',
@@ -200,6 +201,15 @@ export const SUITES = [
     CLUSTER,
     daemon('instances/placement/ monitoring/'),
   ),
+  slow(
+    'release/members',
+    [
+      ...release('cluster-growth. cluster-healing. cluster-moves. cluster-objects. cluster-quorum-loss. cluster-rejoin.'),
+      ...release('cluster-stale-reads. cluster-witness. daemons-harness. replica-keys.'),
+    ],
+    [...CLUSTER, ...FAILOVERS, ...INSTANCES, ...STORAGE, ...daemon('networks/')],
+  ),
+  slow('release/prometheus', release('prometheus.'), ['deploy/', ...daemon('monitoring/')]),
   { ...forRelease('console', 'console-', CONSOLE), environment: WITH_SCREENSHOTS },
   forRelease(
     'instances',
@@ -207,10 +217,15 @@ export const SUITES = [
     INSTANCES,
     STORAGE,
   ),
+  slow('release/instance-faults', release('kill-nine. stalled-routes. storage-drivers.'), [...INSTANCES, ...BACKUPS]),
   forRelease('imports', 'guest-import', INSTANCES, STORAGE, CLIENTS),
   forRelease('journeys', 'journey-', CONSOLE, CLIENTS, daemon('stacks/ protection/')),
   forRelease('manual', 'manual.', ['README.md', 'docs/', 'test/manual/'], CLIENTS),
-  forRelease('networks', 'bridge-projects. host-repair. network-extensions. other-firewalls. ovn-', NETWORKS),
+  forRelease(
+    'networks',
+    'bridge-projects. cluster-firewalls. host-repair. network-extensions. network-feature. other-firewalls. ovn-',
+    NETWORKS,
+  ),
   slow(
     'release/helpers',
     release('helpers. helper-faults.'),
@@ -226,7 +241,7 @@ export const SUITES = [
   ),
   slow(
     'release/stack-data',
-    release('relative-directories. stack-data. stack-postgres.'),
+    release('relative-directories. stack-backups. stack-data. stack-postgres. stack-series.'),
     [...BACKUPS, ...CLIENTS, ...daemon('stacks/ protection/')],
     'stack servers',
   ),
@@ -236,7 +251,13 @@ export const SUITES = [
     [...INSTANCES, ...NETWORKS, ...CLIENTS, ...daemon('stacks/apply/ stacks/')],
     'stack servers',
   ),
-  slow('release/stack-updates', release('compose-corpus. stack-updates. stack-gates.'), [
+  slow('release/stack-members', release('stack-protection. stack-shared-pools. stack-workflows.'), [
+    ...CLUSTER,
+    ...CLIENTS,
+    ...BACKUPS,
+    ...daemon('instances/ stacks/ protection/'),
+  ]),
+  slow('release/stack-updates', release('apply. compose-corpus. compose-keys. stack-updates. stack-gates.'), [
     ...INSTANCES,
     ...NETWORKS,
     ...CLIENTS,
@@ -259,13 +280,14 @@ export const SUITES = [
   forRelease('takeover', 'takeover. takeover-cluster.', TAKEOVER),
   slow('release/vms', release('debian-machine. disk-views. live-migration. machine- vm-'), VMS, ...FOR_RELEASE, 'other QEMUs'),
   variant('conformance-live', ['test/conformance/'], ['libs/api/'], 'stock daemon 7.0'),
+  slow('release/packages', release('debian-packages.'), PACKAGES, 'packaged Node'),
   slow('release/install', release('readme-install.'), ['README.md', 'test/installed/', ...PACKAGES], 'build hosts'),
 
   {
     ...variant('debian-13', ['test/installed/installed.'], PACKAGES, 'Debian 13 host', 'packaged Node', 'released packages'),
     environment: { INCUS_TEST_RELEASES: 'trixie' },
   },
-  { ...variant('etcd', [...ETCD_TESTS, ...release('cluster-tour.')], CLUSTER), environment: { INCUS_TEST_LOG: 'etcd' } },
+  { ...variant('etcd', ETCD_TESTS, CLUSTER), environment: { INCUS_TEST_LOG: 'etcd' } },
   {
     ...variant(
       'haproxy-3',

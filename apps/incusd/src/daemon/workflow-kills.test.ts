@@ -76,7 +76,7 @@ const ADDED = { kind: 'instance', name: 'added', state: 'running', depends_on: [
 
 const AS_CREATED = { status: 'Running', instances: ['db 100'], volumes: [`${VOLUMES}/data`], hasCheckpoint: false, data: 'orders' };
 
-/** For a move see `test/system/stack-workflows.test.ts`, for protection `setup.test.ts`, and for the restore of a stack the test below. */
+/** For a move see `test/release/stack-workflows.test.ts`, for protection `setup.test.ts`, and for the restore of a stack the test below. */
 const SCENARIOS: Record<Exclude<KindName, 'move' | 'stackRestore' | 'protection'>, Scenario> = {
   apply: {
     begin: () => apply('200'),

@@ -1,4 +1,4 @@
-/** The keys of a stack, on one server. `test/system/stack-protection.test.ts` has replicas and members. */
+/** The keys of a stack, on one server. `test/release/stack-protection.test.ts` has replicas and members. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import type { BackupJob } from '@incus/api/storage/backup-repository.js';
 import type { Instance } from '@incus/api/instances/instance.js';

@@ -1,4 +1,4 @@
-/** The schedules of a stack whose services change. `test/system/stack-series.test.ts` has a repository. */
+/** The schedules of a stack whose services change. `test/release/stack-series.test.ts` has a repository. */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { ensureBackupJob } from '@incus/db/repositories/backups/backup-jobs.repository.js';
