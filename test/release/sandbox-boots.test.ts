@@ -47,13 +47,18 @@ afterAll(async () => {
   await daemon.dispose();
 });
 
-test('with systemd, a file in /tmp stays and names resolve', async () => {
+test('with systemd, a file in /tmp stays, names resolve, and a unit that hangs is named', async () => {
   ok(`image import ${(await debianImage({ compression: 'gz' })).metadataPath} --alias debian`);
   expect((await incus.instances.runOnce('debian', CHECK, { before })).stdout).toMatch(READY);
   ok('launch debian server');
   ok('wait server ready');
   await before('server');
   expect((await incus.instances.run('server', CHECK)).stdout).toMatch(READY);
+  const unit = '[Service]\nType=oneshot\nExecStart=/bin/sleep 600\n[Install]\nWantedBy=multi-user.target\n';
+  await incus.instances.files('server').write('/etc/systemd/system/stuck.service', unit);
+  await bash('server', 'systemctl enable stuck');
+  ok('restart --force server');
+  await expect(incus.instances.ready('server', { timeout: 20 })).rejects.toThrow(/and waits for .*stuck\.service/);
   ok('delete --force server');
 });
 

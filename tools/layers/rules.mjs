@@ -48,7 +48,7 @@ const orders = {
   'apps/lxd-to-incus/src': 'database host files checks ovn cluster',
   'apps/incusd/src/instances/migration': 'ends live refresh server copy move',
   'libs/api/src': 'values filter host access images ingress instances networks devices projects storage cluster server',
-  'libs/client/src': 'resources web simplestreams compose',
+  'libs/client/src': 'runs resources web simplestreams compose',
   'libs/cluster/src': 'ports raft runtime etcd memory',
   'libs/db/src': 'entities sqlite migrations local store repositories export takeover transfer',
   'libs/drivers/src': 'host disk documents acme haproxy restic sftp ovsdb network image storage instance',

@@ -1,6 +1,7 @@
 import type { InstanceExecControl, InstanceExecPost } from '@incus/api/instances/instance-exec.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { Readable, Writable } from 'node:stream';
+import { OperationError } from './api-error.js';
 import type { IncusClient } from './incus-client.js';
 import { path } from './incus-client.js';
 import type { RunningOperation } from './running-operation.js';
@@ -49,10 +50,14 @@ export interface ExecResult {
 
 /** A command that was started; its streams are connected. */
 export class ExecSession {
+  /** After `wait`: a connection ended before its output did. It stays false with a terminal, which marks no end. */
+  isOutputCut = false;
+
   constructor(
     private readonly operation: RunningOperation,
     readonly control: ExecControl | undefined,
-    private readonly output: Promise<void>,
+    /** Resolves with whether it is whole. */
+    private readonly output: Promise<boolean | void>,
   ) {}
 
   /**
@@ -67,7 +72,11 @@ export class ExecSession {
     signal?.addEventListener('abort', kill, { once: true });
     try {
       await this.operation.wait();
-      await this.output;
+      this.isOutputCut = (await this.output) === false;
+    } catch (error) {
+      // A script can write much, and then exit with 126 or 127.
+      if (error instanceof OperationError && this.exitCode() !== undefined) this.isOutputCut = (await this.output) === false;
+      throw error;
     } finally {
       signal?.removeEventListener('abort', kill);
     }
@@ -99,7 +108,7 @@ export async function execInstance(
 
 /** In an object, because a promise of a promise would be waited for at once. */
 interface Attached {
-  readonly done: Promise<void>;
+  readonly done: Promise<boolean | void>;
 }
 
 async function attachTerminal(operation: RunningOperation, streams: ExecStreams): Promise<Attached> {
@@ -123,11 +132,12 @@ async function attachPipes(operation: RunningOperation, streams: ExecStreams): P
     if (streams.stdin === undefined) stdin.send('', false);
     else copyTo(stdin, streams.stdin);
   }
-  const done = Promise.all(outputs).then(() => {
+  const done = Promise.all(outputs).then((areWhole) => {
     for (const socket of [stdin, stdout, stderr]) {
       socket?.close();
       socket?.terminate();
     }
+    return areWhole.every(Boolean);
   });
   return { done };
 }

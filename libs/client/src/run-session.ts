@@ -1,5 +1,5 @@
 import { type InstanceEgress, refusedService } from '@incus/api/instances/egress.js';
-import { RUN_EXTENSION, type RunMessage, type RunRequest } from '@incus/api/instances/instance-run.js';
+import { RUN_EXTENSION, type RunMessage, type RunReport, type RunRequest } from '@incus/api/instances/instance-run.js';
 import type { IncusClient } from './incus-client.js';
 
 const NAMED_REFUSALS_MAX = 10;
@@ -17,15 +17,22 @@ export async function warnOfRefusals({ options }: IncusClient, read: () => Promi
   if (named.length > 0) options.onWarning(`The egress list refused ${named.join(', ')}${rest}`);
 }
 
-/**
- * Creates an instance, and calls `use` when it is ready. The server deletes it afterwards, and also if this process dies.
- * @param signal Ends the run at once.
- */
+export interface RunSessionOptions {
+  /** Ends the run at once. */
+  readonly signal?: AbortSignal | undefined;
+  /** Gets what the server saw of the run, also before a rejection. */
+  readonly onReport?: ((report: RunReport) => void) | undefined;
+}
+
+/** Earlier servers send no report. */
+const NO_REPORT: RunReport = { expired: false, interrupted: false, oom_kills: 0 };
+
+/** Creates an instance, and calls `use` when it is ready. The server deletes it afterwards, and also if this process dies. */
 export async function withRunInstance<T>(
   client: IncusClient,
   request: { readonly source: unknown; readonly x_run: RunRequest },
   use: (instance: RunMessage) => Promise<T>,
-  signal?: AbortSignal,
+  { signal, onReport }: RunSessionOptions = {},
 ): Promise<T> {
   // Other servers would ignore `x_run`, and keep the instance.
   await client.requireExtension(RUN_EXTENSION);
@@ -33,6 +40,12 @@ export async function withRunInstance<T>(
   const operation = await client.operation('POST', '/1.0/instances', request);
   const socket = await operation.websocket(operation.fds['control'] ?? '');
   const release = (): void => socket.terminate();
+  const report = (isLost: boolean): void => {
+    const seen = (operation.state.metadata?.['report'] as RunReport | undefined) ?? NO_REPORT;
+    onReport?.({ ...seen, interrupted: seen.interrupted || isLost });
+  };
+  let isClosed = false;
+  socket.on('close', () => (isClosed = true));
   const ready = new Promise<string | undefined>((resolve) => {
     for (const event of ['close', 'error'] as const) socket.on(event, () => resolve(undefined));
     socket.on('message', (data) => resolve(data.toString()));
@@ -42,13 +55,15 @@ export async function withRunInstance<T>(
     const message = signal?.aborted ? undefined : await ready;
     signal?.throwIfAborted();
     if (message === undefined) {
-      await operation.wait(signal);
+      await operation.wait(signal).finally(() => report(false));
       throw new Error('The run ended before its instance was ready');
     }
     const [used] = await Promise.allSettled([use(JSON.parse(message) as RunMessage)]);
+    const closedEarly = isClosed;
     release();
     // The next run may need the quota. The result counts even if the server cannot confirm the deletion.
     const [deleted] = await Promise.allSettled([operation.wait()]);
+    report(closedEarly || deleted.status === 'rejected');
     signal?.throwIfAborted();
     if (used.status === 'rejected') throw used.reason;
     if (deleted.status === 'rejected')

@@ -24,19 +24,19 @@ export function copyTo(socket: WebSocketConnection, source: Readable): () => voi
   return stop;
 }
 
-/** Writes binary messages to `target` until the barrier, a close, or the end of the connection. */
-export function copyFrom(socket: WebSocketConnection, target: Writable): Promise<void> {
+/** Writes binary messages to `target` until the barrier, a close, or the end of the connection. @returns Whether the barrier came. */
+export function copyFrom(socket: WebSocketConnection, target: Writable): Promise<boolean> {
   return new Promise((resolve) => {
     socket.on('error', () => undefined); // always followed by close
     socket.on('message', (data, isBinary) => {
       if (!isBinary) {
-        resolve();
+        resolve(true);
         return;
       }
       if (target.write(data)) return;
       socket.pause();
       target.once('drain', () => socket.resume());
     });
-    socket.on('close', () => resolve());
+    socket.on('close', () => resolve(false));
   });
 }

@@ -66,6 +66,7 @@ export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
   'docs/clusters/support-bundle.md': { setup: 'minimal_server' },
   'docs/instances/lifetime.md': { setup: 'minimal_server' },
   'docs/instances/run.md': { setup: 'minimal_server' },
+  'docs/instances/ci-jobs.md': { setup: 'minimal_server' },
   'docs/instances/health-checks.md': { setup: 'minimal_server' },
   'docs/storage/slow-disks.md': { setup: 'minimal_server' },
   'docs/protection/outages.md': { setup: 'minimal_server' },

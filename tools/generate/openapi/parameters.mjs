@@ -51,6 +51,10 @@ const QUERY = {
   'x-audit?before': [integer, 'Only the entries before this ID.'],
   'output?stdout': [integer, 'The `end` of `stdout` in an earlier reply. Default: 0.'],
   'output?stderr': [integer, 'The same for `stderr`.'],
+  'output?reader': [
+    text,
+    'A random name of the client. For 30 seconds, the command waits instead of dropping output after these positions.',
+  ],
   'x-output?after': [text, 'The `cursor` of an earlier reply, or 0 for the oldest output. Default: the newest MiB.'],
   'x-output?tail': [integer, 'Only that many lines at the end.'],
   'x-output?times': [flag, 'Adds the time of each line.'],

@@ -85,6 +85,7 @@ export class Cli {
       throw new Error(`Failed to load configuration: ${error.message}`, { cause: error });
     });
     config.projectOverride = flags.project || (process.env['INCUS_PROJECT'] ?? '');
+    if (flags['force-local'] && config.isFromEnvironment(config.defaultRemote)) config.defaultRemote = 'local';
     config.debug = flags.debug;
     config.remembered = new RememberedReads(flags.stale);
     return new Cli(flags, config);

@@ -35,6 +35,8 @@ export interface CommandSpec<F extends FlagSet> {
   readonly arity?: readonly [min: number, max: number];
   /** The index of the argument that begins a command line. The flags after it are that command's. */
   readonly commandLineAt?: number;
+  /** Translates the habits of other programs, before the flags are parsed. */
+  readonly translate?: (argv: readonly string[]) => readonly string[];
   /** Checks flags before arguments are counted. */
   readonly check?: (flags: FlagValues<F>) => void;
   readonly run: (call: Call<F>) => Promise<void> | void;
@@ -53,6 +55,7 @@ export interface Command {
   readonly commands: readonly Command[];
   readonly arity: readonly [min: number, max: number] | undefined;
   readonly commandLineAt?: number | undefined;
+  readonly translate?: ((argv: readonly string[]) => readonly string[]) | undefined;
   /** False: a group that shows its help, not its usage, when it is called alone. */
   readonly runnable: boolean;
   /** Undefined in groups. */
@@ -77,6 +80,7 @@ export function command<F extends FlagSet>(spec: CommandSpec<F> | (Omit<CommandS
     commands: [],
     arity: spec.arity,
     commandLineAt: spec.commandLineAt,
+    translate: spec.translate,
     runnable: true,
     run: async (call) => run(call),
     check,

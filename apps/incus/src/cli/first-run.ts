@@ -10,6 +10,7 @@ import type { Cli } from './cli.js';
 export async function firstRun(cli: Cli, path: readonly string[]): Promise<void> {
   const { config } = cli;
   if (cli.flags['force-local'] || config.dir === '' || existsSync(config.file)) return;
+  if (config.isFromEnvironment(config.defaultRemote)) return;
   mkdirSync(config.dir, { recursive: true, mode: 0o750 });
   if (existsSync(process.env['INCUS_DIR'] || '/var/lib/incus')) printHints(path, await inspectLocal(cli));
   config.save();

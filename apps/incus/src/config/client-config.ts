@@ -3,6 +3,7 @@ import { homedir, userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
 import { decodeText } from '@incus/base/text-encoding.js';
+import { type EnvironmentAccess, environmentAccess, environmentUrls } from '@incus/client/environment-server.js';
 import { CodedError } from '../coded-error.js';
 import type { Entry, Node } from '../output/node.js';
 import { yamlText } from '../output/yaml-writer.js';
@@ -34,13 +35,26 @@ const defaultRemotes = (): Record<string, Remote> => ({
   ...staticRemotes(),
 });
 
+/** The remote of `INCUS_URL` and `INCUS_TOKEN`. It is never saved. */
+const ENVIRONMENT_REMOTE = 'environment';
+
 type Env = Readonly<Record<string, string | undefined>>;
 
 /** The user's home on Linux, macOS and Windows; empty if it does not exist. */
 export function homeFolder(env: Env = process.env): string {
   if (env['HOME'] && existsSync(env['HOME'])) return env['HOME'];
-  const home = userInfo().homedir || homedir();
+  const home = accountHome();
   return existsSync(home) ? home : '';
+}
+
+function accountHome(): string {
+  try {
+    return userInfo().homedir || homedir();
+  } catch (error) {
+    // CI systems run jobs with user IDs that have no account.
+    if ((error as NodeJS.ErrnoException).code === 'ERR_SYSTEM_ERROR') return '';
+    throw error;
+  }
 }
 
 /** `.config/incus` in the user's home on every system, as stock clients have it, or where INCUS_CONF says; empty when there is no home. */
@@ -89,6 +103,15 @@ export class ClientConfig {
     return this.remotes.get(remote)?.global ? this.globalPath(file) : this.path(file);
   }
 
+  isFromEnvironment(remote: string): boolean {
+    return remote === ENVIRONMENT_REMOTE && this.remotes.get(remote)?.static === true;
+  }
+
+  /** Undefined for all other remotes than that of the environment. */
+  environmentAccess(remote: string): EnvironmentAccess | undefined {
+    return this.isFromEnvironment(remote) ? environmentAccess(this.env) : undefined;
+  }
+
   /** Base path, without extension, of the client certificate to present to a remote. */
   clientCertificateBase(remote: string): string {
     const own = this.path('clientcerts', remote);
@@ -114,21 +137,21 @@ export class ClientConfig {
     throw new CodedError({ code: 'unknown-remote', word: remote }, `The remote "${remote}" doesn't exist`);
   }
 
-  /** Writes config.yml. Remotes of the system and built-in ones, other than the default, stay out. */
+  /** Writes config.yml. Remotes of the system and of the environment stay out. */
   save(): void {
     mkdirSync(dirname(this.file), { recursive: true, mode: 0o750 });
     replaceFile(this.file, this.toYaml());
   }
 
   toYaml(): string {
-    const statics = new Set(Object.keys(staticRemotes()));
-    const remotes = [...this.remotes].filter(([name, remote]) => !remote.global && (!statics.has(name) || name === 'local'));
+    const remotes = [...this.remotes].filter(([name, remote]) => !remote.global && !this.isFromEnvironment(name));
+    const defaultRemote = this.isFromEnvironment(this.defaultRemote) ? this.savedDefault || 'local' : this.defaultRemote;
     const text = (value: string): Node => ({ kind: 'text', value });
     return yamlText({
       kind: 'map',
       ordered: true,
       entries: [
-        { key: 'default-remote', node: text(this.defaultRemote) },
+        { key: 'default-remote', node: text(defaultRemote) },
         { key: 'remotes', node: { kind: 'map', entries: remotes.map(([key, remote]) => ({ key, node: remoteNode(remote) })) } },
         { key: 'aliases', node: { kind: 'map', entries: [...this.aliases].map(([key, value]) => ({ key, node: text(value) })) } },
         ...this.defaults.stored(),
@@ -168,7 +191,13 @@ export class ClientConfig {
       config.remotes.set(name, { ...remote, project: config.remotes.get(name)?.project ?? '' });
     }
     for (const remote of config.remotes.values()) remote.protocol ||= 'incus';
-    config.defaultRemote = env['INCUS_REMOTE'] || config.savedDefault || 'local';
+    const urls = environmentUrls(env);
+    if (urls !== undefined) {
+      if (config.remotes.has(ENVIRONMENT_REMOTE))
+        throw new Error(`INCUS_URL needs the name of the remote "${ENVIRONMENT_REMOTE}". Unset the variable, and rename that remote`);
+      config.remotes.set(ENVIRONMENT_REMOTE, newRemote({ addr: urls.join(','), protocol: 'incus', authType: 'token', static: true }));
+    }
+    config.defaultRemote = env['INCUS_REMOTE'] || (urls && ENVIRONMENT_REMOTE) || config.savedDefault || 'local';
     return config;
   }
 }

@@ -9,7 +9,7 @@ export interface Remote {
   addr: string;
   /** Which of several addresses answered last. */
   lastWorking: string;
-  /** tls or oidc; empty where neither applies. */
+  /** tls, oidc or token; empty where neither applies. */
   authType: string;
   /** Seconds; 0 is off. */
   keepAlive: number;

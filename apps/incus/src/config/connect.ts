@@ -4,6 +4,7 @@ import { UnixTransport } from '@incus/client/unix-transport.js';
 import { CodedError } from '../coded-error.js';
 import { USER_AGENT } from '../version.js';
 import type { Transport } from '@incus/client/transport.js';
+import { readApiToken } from './api-tokens.js';
 import type { ClientConfig, Remote } from './client-config.js';
 import { CLIENT_OPTIONS } from './client-options.js';
 import { LoggingTransport } from './logging-transport.js';
@@ -60,6 +61,16 @@ async function tlsClient(config: ClientConfig, name: string, remote: Remote, pro
   return new IncusClient(accepting(config, observed(config, shown)), { ...CLIENT_OPTIONS, seen: new SeenObjects(), project });
 }
 
+async function tokenClient(config: ClientConfig, name: string, remote: Remote, project: string | undefined): Promise<IncusClient> {
+  const { TlsTransport } = await import('@incus/client/tls-transport.js');
+  const access = config.environmentAccess(name) ?? {
+    token: readApiToken(config, name),
+    serverCertificate: await readPem(config.serverCertificatePath(name)),
+  };
+  const transport = accepting(config, observed(config, new TlsTransport(remote.addr, access)));
+  return new IncusClient(transport, { ...CLIENT_OPTIONS, seen: new SeenObjects(), project });
+}
+
 async function withLogin(config: ClientConfig, name: string, transport: Transport): Promise<Transport> {
   const [{ OidcTransport }, { OidcTokenFile }] = await Promise.all([import('./oidc-transport.js'), import('./oidc-tokens.js')]);
   return new OidcTransport(transport, new OidcTokenFile(config.path('oidctokens', `${name}.json`)));
@@ -90,9 +101,10 @@ function projectOf(config: ClientConfig, remote: Remote): string | undefined {
 }
 
 function incusClient(config: ClientConfig, name: string, remote: Remote, project: string | undefined): Promise<IncusClient> {
-  return firstAnswering(config, name, remote, async (single) =>
-    single.addr.startsWith('unix:') ? unixClient(config, single, project) : tlsClient(config, name, single, project),
-  );
+  return firstAnswering(config, name, remote, async (single) => {
+    if (single.authType === 'token') return tokenClient(config, name, single, project);
+    return single.addr.startsWith('unix:') ? unixClient(config, single, project) : tlsClient(config, name, single, project);
+  });
 }
 
 /** A client of a remote that runs instances. Connects when first used. */
@@ -103,7 +115,7 @@ export async function instanceServer(config: ClientConfig, name: string): Promis
   const project = projectOf(config, remote);
   if (remote.addr.startsWith('unix:')) return incusClient(config, name, remote, project);
   const base = config.clientCertificateBase(name);
-  if (remote.authType !== 'oidc' && (!existsSync(`${base}.crt`) || !existsSync(`${base}.key`)))
+  if (!['oidc', 'token'].includes(remote.authType) && (!existsSync(`${base}.crt`) || !existsSync(`${base}.key`)))
     throw new Error('Missing TLS client certificate and key');
   return incusClient(config, name, remote, project);
 }

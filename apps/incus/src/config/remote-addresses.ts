@@ -55,6 +55,7 @@ async function probe(client: IncusClient, { protocol }: Remote): Promise<string 
 /** Changes the file as it is now: this run may have another default remote, and others may have written since. */
 async function remember(config: ClientConfig, name: string, remote: Remote, addr: string): Promise<void> {
   remote.lastWorking = addr;
+  if (config.isFromEnvironment(name)) return;
   const saved = await ClientConfig.load({ ...process.env, INCUS_REMOTE: '' });
   const same = saved.remotes.get(name);
   if (saved.dir !== config.dir || same?.addr !== remote.addr || same.global) return;

@@ -190,9 +190,9 @@ function parseRoot(flags: FlagSet, argv: readonly string[]): ParsedFlags {
   }
 }
 
-function parseKnown({ flags, commandLineAt }: Command, names: readonly string[], argv: readonly string[]): ParsedFlags {
+function parseKnown({ flags, commandLineAt, translate }: Command, names: readonly string[], argv: readonly string[]): ParsedFlags {
   try {
-    return parseFlags({ ...GLOBAL_FLAGS, ...flags }, argv, commandLineAt);
+    return parseFlags({ ...GLOBAL_FLAGS, ...flags }, translate?.(argv) ?? argv, commandLineAt);
   } catch (error) {
     const habit = lxdFlagHabit(names, argv);
     throw habit === '' ? error : new Error(`${messageOf(error)}${habit}`, { cause: error });

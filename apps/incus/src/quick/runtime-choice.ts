@@ -63,6 +63,7 @@ export function reasonForNode(invocation: Invocation, around: Surroundings): str
   if (config.dir !== '' && !around.exists(config.file)) return 'the first run';
   const flag = NODE_FLAGS.find((name) => given.has(name));
   if (flag !== undefined) return `--${flag}`;
+  if (command === 'run' && ['copy-out', 'result', 'volume'].some((name) => given.has(name))) return 'local files';
   if (command === 'exec' || command === 'run')
     return wantsTerminal(flags as unknown as TerminalFlags, around.isTerminal) ? 'a terminal' : undefined;
   const readsInput = ['create', 'launch'].includes(names.at(-1)!) || args.some((word) => /(^|=)-$/.test(word));

@@ -33,17 +33,17 @@ function read(fd: number): QuickBuffer | undefined {
   }
 }
 
-/** Writes binary messages until the barrier, a close, or the end of the connection. */
-export function copyFrom(socket: WebSocketConnection, { fd }: Stream): Promise<void> {
+/** Writes binary messages until the barrier, a close, or the end of the connection. @returns Whether the barrier came. */
+export function copyFrom(socket: WebSocketConnection, { fd }: Stream): Promise<boolean> {
   return new Promise((resolve) => {
     socket.on('message', (data: QuickBuffer, isBinary: boolean) => {
-      if (!isBinary) return resolve();
+      if (!isBinary) return resolve(true);
       try {
         host.write(fd, data.buffer as ArrayBuffer, data.byteOffset, data.length);
       } catch (error) {
         exitOnWriteError(fd, error);
       }
     });
-    socket.on('close', () => resolve());
+    socket.on('close', () => resolve(false));
   });
 }

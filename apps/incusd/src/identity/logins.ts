@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { TLSSocket } from 'node:tls';
+import { TOKEN_PREFIX } from '@incus/api/access/api-token-text.js';
 import { Fault } from '@incus/base/fault.js';
 import { LOGIN_PROOF_HEADER } from '@incus/api/access/auth-login.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
@@ -28,7 +29,7 @@ import { tokenIn } from './oidc/cookie-values.js';
 import { COOKIES, cookiesOf, noSession, sessionCookies } from './oidc/login-cookies.js';
 import { type Login, LoginReader } from './oidc/login-reader.js';
 import { checkSubnets, memberNamesOf } from './oidc/oidc-user.js';
-import { TOKEN_PREFIX, TokenHolders } from './tokens/token-holders.js';
+import { TokenHolders } from './tokens/token-holders.js';
 import { Verified } from './verified.js';
 
 /** Requests that a browser sends at once all bring the same refresh token, which is good for one use. */

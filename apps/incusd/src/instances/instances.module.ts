@@ -219,6 +219,8 @@ import { GuestReadiness } from './runs/guest-readiness.js';
 import { ReadyInstances } from './runs/ready-instances.js';
 import { ReadyShortfalls } from './runs/ready-shortfalls.js';
 import { ReadyReconciler } from './runs/ready.reconciler.js';
+import { RunCaches } from './runs/run-caches.js';
+import { RunReports } from './runs/run-reports.js';
 import { RunInstances } from './runs/run-instances.js';
 import { RunsService } from './runs/runs.service.js';
 import { ReadinessController } from './runs/readiness.controller.js';
@@ -334,6 +336,8 @@ import { UpdateGates } from './ports/update-gates.js';
     ReadyInstances,
     ReadyReconciler,
     ReadyShortfalls,
+    RunCaches,
+    RunReports,
     RunInstances,
     RunsService,
     LiveUpdate,

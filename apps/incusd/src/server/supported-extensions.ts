@@ -15,6 +15,8 @@ export function supportedExtensions(gate?: Pick<VersionGate, 'has'>): readonly s
     ...unless('egress', ['x_egress']),
     ...unless('manageFirewalls', ['x_manage_firewalls']),
     ...unless('lifetimes', ['x_lifetimes', 'x_runs']),
+    ...unless('pinnedTokens', ['x_pinned_tokens']),
+    ...unless('runJobs', ['x_run_jobs']),
     ...unless('stackSources', ['x_stack_sources']),
     ...unless('applyUpdates', ['x_apply_updates']),
     ...unless('stackBackups', ['x_stack_backups', 'x_backup_file_restore']),

@@ -1,4 +1,5 @@
 export const RUN_EXTENSION = 'x_runs';
+export const RUN_JOBS_EXTENSION = 'x_run_jobs';
 
 /** `POST /1.0/instances/{name}/x-ready` */
 export interface ReadyPost {
@@ -13,6 +14,29 @@ export interface ReadyPost {
 export interface RunRequest extends ReadyPost {
   /** Commands may run before the boot has ended and the network is up. */
   readonly no_wait: boolean;
+  /** Extension `x_run_jobs`. */
+  readonly caches?: readonly RunCache[];
+}
+
+/** A custom volume on the member that runs the job. The server creates it if that member has none. */
+export interface RunCache {
+  readonly name: string;
+  /** In the instance. */
+  readonly path: string;
+  /** Empty: that of the root disk. */
+  readonly pool: string;
+  /** Of a new volume. Empty: the pool's default. */
+  readonly size: string;
+}
+
+/** `report` in the metadata of the operation, when the run has ended. Extension `x_run_jobs`. */
+export interface RunReport {
+  /** The instance reached its deadline. */
+  readonly expired: boolean;
+  /** The server stopped the instance: for a request, an evacuation or the deadline. False if the guest shut itself down. */
+  readonly interrupted: boolean;
+  /** Processes that the kernel killed for memory. In a VM, the guest counts them. */
+  readonly oom_kills: number;
 }
 
 /** The instance is ready. */
@@ -20,6 +44,8 @@ export interface RunMessage {
   readonly name: string;
   /** It is made from an OCI image, whose command was not started. */
   readonly application: boolean;
+  /** The user of that image. */
+  readonly user?: { readonly uid: number; readonly gid: number };
 }
 
 /** The key of projects that says how many instances of which images are kept ready. */

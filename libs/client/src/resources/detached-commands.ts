@@ -10,6 +10,9 @@ import type { CommandOptions } from './instance-commands.js';
 const POLL_MS = { first: 20, last: 500 };
 /** How long a server that has answered may be away, as for a restart. */
 const OUTAGE_MS = 5 * 60_000;
+/** The server holds a command back for 30 seconds after a reader's last request. A slow reader renews that between two pieces. */
+const RENEWAL_MS = 5_000;
+const PIECE_BYTES = 16 * 1024;
 
 export interface AttachOptions extends CallSignal {
   /** The streams are not ended. */
@@ -19,6 +22,11 @@ export interface AttachOptions extends CallSignal {
   readonly follow?: boolean | undefined;
   /** The log has dropped this many bytes before the next ones. */
   readonly onDropped?: ((bytes: number, stream: 'stdout' | 'stderr') => void) | undefined;
+}
+
+export interface AttachResult extends DetachedCommand {
+  /** Absent if the streams got all output. `onDropped` says where it was cut. */
+  readonly truncated?: true;
 }
 
 /** The commands of a container that outlive their client and the daemon. An aborted call leaves its command running. */
@@ -54,21 +62,39 @@ export class DetachedCommands {
     return untilEnded(async () => ({ command: await this.get(id, { signal }), hasOutput: false }), signal);
   }
 
-  /** As wait(), and writes the logged output and all that follows. */
-  async attach(id: string, options: AttachOptions): Promise<DetachedCommand> {
+  /** As wait(), and writes the logged output and all that follows. The command waits for slow streams, but at most 30 seconds. */
+  async attach(id: string, options: AttachOptions): Promise<AttachResult> {
     const { signal } = options;
     const positions = { stdout: 0, stderr: 0 };
+    const reader = options.follow === false ? undefined : Math.random().toString(36).slice(2);
+    let askedAtMs = 0;
+    let isCut = false;
+    const ask = async (): Promise<DetachedOutput> => {
+      askedAtMs = performance.now();
+      return (await this.client.get<DetachedOutput>(`${this.urlOf(id)}/output`, { query: { ...positions, reader }, signal })).value;
+    };
+    const deliver = async (target: Writable, bytes: Buffer): Promise<void> => {
+      for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
+        await write(target, bytes.subarray(at, at + PIECE_BYTES));
+        // The next poll reports a failure.
+        if (reader !== undefined && performance.now() - askedAtMs > RENEWAL_MS) await Promise.allSettled([ask()]);
+      }
+    };
     const poll = async (): Promise<Polled> => {
-      const { value } = await this.client.get<DetachedOutput>(`${this.urlOf(id)}/output`, { query: positions, signal });
+      const value = await ask();
       for (const stream of ['stdout', 'stderr'] as const) {
         const { data, start, end } = value[stream];
-        if (start > positions[stream]) options.onDropped?.(start - positions[stream], stream);
+        if (start > positions[stream]) {
+          isCut ||= options[stream] !== undefined;
+          options.onDropped?.(start - positions[stream], stream);
+        }
         positions[stream] = end;
-        if (data !== '' && options[stream] !== undefined) await write(options[stream], Buffer.from(data, 'base64'));
+        if (options[stream] !== undefined) await deliver(options[stream], Buffer.from(data, 'base64'));
       }
       return { command: value.command, hasOutput: value.stdout.data !== '' || value.stderr.data !== '' };
     };
-    return options.follow === false ? (await poll()).command : untilEnded(poll, signal);
+    const command = options.follow === false ? (await poll()).command : await untilEnded(poll, signal);
+    return isCut ? { ...command, truncated: true } : command;
   }
 
   /** Signals the command's process group. @param signal A name such as `SIGKILL`, or its number on Linux. */

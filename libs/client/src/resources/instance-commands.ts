@@ -28,7 +28,12 @@ export interface CommandOutput {
   readonly exitCode: number;
   readonly stdout: string;
   readonly stderr: string;
+  /** Absent if the output is whole. It is cut when its connection breaks, and at the longest string of Node. */
+  readonly truncated?: true;
 }
+
+/** A little below the longest string of V8. */
+const COLLECTED_BYTES_MAX = 2 ** 29 - 32;
 
 export async function startCommand(
   client: IncusClient,
@@ -72,14 +77,20 @@ export async function runCommand(
   }
   const exitCode = session.exitCode();
   if (exitCode === undefined) throw new Error('The server did not return the exit status of the command');
-  return { exitCode, stdout: stdout.text(), stderr: stderr.text() };
+  const isCut = session.isOutputCut || stdout.isCut || stderr.isCut;
+  return { exitCode, stdout: stdout.text(), stderr: stderr.text(), ...(isCut && { truncated: true }) };
 }
 
 class Collector extends Writable {
+  isCut = false;
   private readonly chunks: Buffer[] = [];
+  private room = COLLECTED_BYTES_MAX;
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, done: () => void): void {
-    this.chunks.push(chunk);
+    const kept = chunk.subarray(0, this.room);
+    if (kept.length > 0) this.chunks.push(kept);
+    this.room -= kept.length;
+    this.isCut ||= kept.length < chunk.length;
     done();
   }
 

@@ -1,7 +1,10 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { RUN_EXTENSION, type RunMessage } from '@incus/api/instances/instance-run.js';
+import { RUN_EXTENSION, type RunMessage, type RunReport } from '@incus/api/instances/instance-run.js';
 import { type Lifetime, LIFETIME_EXTENSION } from '@incus/api/instances/lifetime.js';
 import { warnOfRefusals, withRunInstance } from '../run-session.js';
+import { endingOf, type RunEnding } from '../runs/run-ending.js';
+import type { RunCopyOut, RunDirectory } from '../runs/run-files.js';
+import { cachesOf, type RunCacheOptions, type RunVolume, withVolumes } from '../runs/run-storage.js';
 import type {
   Instance,
   InstanceFull,
@@ -57,6 +60,15 @@ export interface RunOnceOptions extends Omit<RunOptions, 'asApplication'>, Parti
   readonly readyTimeout?: number | undefined;
   /** Does not wait for the boot and the network. */
   readonly noWait?: boolean | undefined;
+  readonly volumes?: readonly RunVolume[] | undefined;
+  readonly caches?: readonly RunCacheOptions[] | undefined;
+  readonly directories?: readonly RunDirectory[] | undefined;
+  readonly copyOut?: readonly RunCopyOut[] | undefined;
+}
+
+export interface RunOnceOutput extends CommandOutput {
+  /** Absent if the command ended by itself. The server observes this: no exit code and no output can cause it. */
+  readonly endedBy?: RunEnding;
 }
 
 export interface StopOptions extends TaskOptions {
@@ -109,20 +121,30 @@ export class Instances extends Listing<Instance, (typeof WRITABLE)[number]> {
   }
 
   /** Runs a command in a new instance once that is ready. The server deletes the instance afterwards, and also if this program dies. */
-  runOnce(image: ImageChoice, command: readonly string[], options: RunOnceOptions = {}): Promise<CommandOutput> {
-    const { name = '', type, config, devices, profiles, description, lifetime, uid, gid } = options;
+  async runOnce(image: ImageChoice, command: readonly string[], options: RunOnceOptions = {}): Promise<RunOnceOutput> {
+    const { name = '', type, config, profiles, description, lifetime, uid, gid, signal } = options;
+    const { RunFiles } = await import('../runs/run-files.js');
+    const files = await RunFiles.plan(this.client, options.directories ?? [], options.copyOut ?? []);
+    const devices = await withVolumes(this.client, options, options.volumes ?? []);
+    const caches = await cachesOf(this.client, options.caches ?? []);
     const request = {
       ...creationOf({ image, name, type, config, devices, profiles, description, lifetime }),
-      x_run: { timeout: options.readyTimeout ?? 0, no_wait: options.noWait ?? false },
+      x_run: { timeout: options.readyTimeout ?? 0, no_wait: options.noWait ?? false, caches },
     };
     const use = async (ready: RunMessage): Promise<CommandOutput> => {
+      const asApplication = ready.application && (uid ?? gid) === undefined;
+      await files.copyIn(ready.name, (asApplication && ready.user) || { uid: uid ?? 0, gid: gid ?? 0 });
       await options.before?.(ready.name);
-      const output = await this.run(ready.name, command, { ...options, asApplication: ready.application && (uid ?? gid) === undefined });
+      const output = await this.run(ready.name, command, { ...options, asApplication });
       if (output.exitCode !== 0) await warnOfRefusals(this.client, () => this.egress(ready.name, options));
+      await files.copyOut(ready.name, output.exitCode);
       await options.after?.(ready.name);
       return output;
     };
-    return withRunInstance(this.client, request, use, options.signal);
+    let report: RunReport | undefined;
+    const output = await withRunInstance(this.client, request, use, { signal, onReport: (seen) => (report = seen) });
+    const endedBy = endingOf(output.exitCode, report);
+    return endedBy === undefined ? output : { ...output, endedBy };
   }
 
   /** Waits until the guest has booted and has an address. @param options `timeout` is in seconds; 300 when absent. */

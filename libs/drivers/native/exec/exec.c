@@ -10,6 +10,7 @@
  * INCUS_DETACHED names a directory: we then go on in the background, as detach.c describes.
  * STDOUT may also be "socket:PID:DESCRIPTOR:INODE", a websocket of the daemon to which we write the output as frames.
  * INCUS_GROUPS in our environment lists the supplementary groups, with commas.
+ * With INCUS_NEEDS_CWD, a missing CWD is an error.
  * A limit is "nofile=SOFT:HARD", numbers or "unlimited".
  * A variable is "NAME=VALUE", or the name of a variable of our own environment that holds this text and so keeps it from "ps".
  *
@@ -272,6 +273,7 @@ static void reset_signals(void)
 static void __attribute__((noreturn)) run_inside(struct order *order)
 {
 	bool has_files = order->files[0] != NULL && order->files[1] != NULL;
+	bool needs_cwd = getenv("INCUS_NEEDS_CWD") != NULL;
 	const char *failed;
 
 	/* Until the command runs, we end with the sidecar: a frozen group could hold us here for ever. */
@@ -311,7 +313,7 @@ static void __attribute__((noreturn)) run_inside(struct order *order)
 	umask(022);
 	environ = order->variables;
 	/* As LXC does: a missing directory is no reason not to run. */
-	if (chdir(order->cwd) < 0 && chdir("/") < 0)
+	if (chdir(order->cwd) < 0 && (needs_cwd || chdir("/") < 0))
 		refuse("change directory");
 	become_user(order);
 	reset_signals();

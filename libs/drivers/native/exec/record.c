@@ -2,7 +2,7 @@
  * Copies the output of a command into two files of the host, up to a limit, and drops the rest. The recorder outlives the command and the
  * daemon: it ends when the last process has closed the pipes. `recorded-output.ts` has the rules, and follows them for VMs.
  *
- * With INCUS_RECORD_RING it keeps the newest bytes instead, in the format of `ring-log.ts`.
+ * With INCUS_RECORD_RING it keeps the newest bytes instead, in the format of `ring-log.ts`, and waits for the readers in `ring-holds.ts`.
  */
 #define _GNU_SOURCE
 #include <endian.h>
@@ -10,20 +10,31 @@
 #include <fcntl.h>
 #include <grp.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "sidecar.h"
 
 #define NOBODY 65534
 
+enum { HOLD_POLL_MS = 5, HOLD_MS_MAX = 60000 };
+
+/* Little-endian. */
+struct hold {
+	uint64_t position, until_ms;
+};
+
 struct stream {
 	int pipe, file;
+	/* The file with the hold of a ring. */
+	int hold;
 	long long left;
 	bool is_cut;
 	/* All bytes that a ring has taken. */
@@ -70,6 +81,40 @@ static void append_to_ring(struct stream *stream, const char *data, size_t size)
 	}
 }
 
+/* Half of the ring stays free for what the pipe still has when its writers have ended. */
+static bool is_held(const struct stream *stream)
+{
+	struct hold hold;
+	struct timespec now;
+
+	if (pread(stream->hold, &hold, sizeof(hold), 0) != sizeof(hold))
+		return false;
+	clock_gettime(CLOCK_REALTIME, &now);
+	int64_t left_ms = (int64_t)le64toh(hold.until_ms) - (now.tv_sec * 1000LL + now.tv_nsec / 1000000);
+
+	/* The upper bound is for a clock that was set back. */
+	return left_ms > 0 && left_ms <= HOLD_MS_MAX && stream->total > le64toh(hold.position) + ring_bytes / 2;
+}
+
+/* The end of the writers ends the wait, so that it never delays the stop of the container. */
+static void await_readers(const struct stream *stream)
+{
+	while (is_held(stream) && poll(&(struct pollfd){ .fd = stream->pipe }, 1, HOLD_POLL_MS) == 0)
+		;
+}
+
+static int open_hold(const char *ring)
+{
+	char *path;
+	int hold = asprintf(&path, "%s.hold", ring) < 0 ? -1 : open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+
+	/* It takes its space now: the disk may be full later. */
+	if (hold < 0 || write_all(hold, (const char *)&(struct hold){ 0 }, sizeof(struct hold)) < 0)
+		fail("%s.hold", ring);
+	free(path);
+	return hold;
+}
+
 /* Returns how many bytes it has read. */
 static ssize_t copy(struct stream *stream)
 {
@@ -81,6 +126,7 @@ static ssize_t copy(struct stream *stream)
 	/* A deleted file would take space that nobody counts. */
 	if (count > 0 && !stream->is_cut && fstat(stream->file, &stat) == 0 && stat.st_nlink > 0) {
 		if (ring_bytes > 0) {
+			await_readers(stream);
 			append_to_ring(stream, data, (size_t)count);
 			return count;
 		}
@@ -158,6 +204,7 @@ int recorder_start(const char *const files[2], char **cgroups, int pipes[2])
 		if (file < 0 || pipe2(pair, O_CLOEXEC) < 0 || fchmod(pair[1], 0622) < 0)
 			fail("%s", files[i]);
 		streams[i] = (struct stream){ .pipe = pair[0], .file = file, .left = ring == NULL ? number_of(bytes, "limit") : 0 };
+		streams[i].hold = ring == NULL ? -1 : open_hold(files[i]);
 		pipes[i] = pair[1];
 	}
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets) < 0 || (child = fork()) < 0)
@@ -171,6 +218,7 @@ int recorder_start(const char *const files[2], char **cgroups, int pipes[2])
 	for (int i = 0; i < 2; i++) {
 		close(streams[i].pipe);
 		close(streams[i].file);
+		close(streams[i].hold);
 	}
 	close(room);
 	close(sockets[1]);

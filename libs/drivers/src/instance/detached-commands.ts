@@ -9,6 +9,7 @@ import { ifPresent } from '../host/files/if-present.js';
 import { readPoolRecord, writeRecord } from '../host/files/record-file.js';
 import { constants, mkdir, open, readdir, readFile, rm } from '../host/lanes/files.js';
 import { removeRecording } from './recorded-output.js';
+import { holdRing } from './ring-holds.js';
 import { readRing } from './ring-log.js';
 import type { ExecRequest } from './sessions.js';
 
@@ -70,6 +71,11 @@ export class DetachedCommands {
   async read(id: string, stream: 'stdout' | 'stderr', after: number): Promise<DetachedLogPart> {
     const { bytes, end } = await readRing(join(this.directory, id, stream), after);
     return { data: bytes.toString('base64'), start: end - bytes.length, end };
+  }
+
+  /** For a while, the command waits instead of overwriting its log after these positions. */
+  async hold(id: string, reader: string, positions: Readonly<Record<'stdout' | 'stderr', number>>): Promise<void> {
+    for (const [stream, position] of Object.entries(positions)) await holdRing(join(this.directory, id, stream), reader, position);
   }
 
   /** @param number Undefined sends nothing. @returns False if the supervisor has ended */

@@ -10,6 +10,8 @@ export interface ExecRequest {
   /** Supplementary groups. Only containers have them. */
   readonly groups?: readonly number[];
   readonly cwd: string;
+  /** Without it, a container runs the command in `/` if `cwd` is missing, as LXC does. */
+  readonly requiresCwd?: boolean;
   /** With a terminal: its size. Without: three separate streams. */
   readonly terminal: { readonly width: number; readonly height: number } | undefined;
   /**

@@ -8,7 +8,7 @@ import { command } from '../../cli/command.js';
 import { boolFlag, intFlag, listFlag, textFlag } from '../../cli/flags.js';
 import { splitOnce } from '../../input/key-values.js';
 import { makeRaw } from '../../input/raw-terminal.js';
-import { exitOnClosedOutput, printLine } from '../../output/stdio.js';
+import { exitOnClosedOutput, printLine, printWarning } from '../../output/stdio.js';
 import { terminalSize } from '../../output/terminal.js';
 import { wantsTerminal } from './exec-mode.js';
 import { forwardSignals } from './exec-signals.js';
@@ -90,6 +90,8 @@ export async function runAttached(
       return (await session.wait()).exitCode ?? 0;
     } catch (error) {
       throw new CommandFailure(messageOf(error), session.exitCode() ?? 1, { cause: error });
+    } finally {
+      if (session.isOutputCut) printWarning('The output is incomplete: its connection to the server broke');
     }
   } finally {
     restore?.();

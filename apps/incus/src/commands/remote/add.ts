@@ -1,4 +1,5 @@
-import { mkdirSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { TOKEN_PREFIX } from '@incus/api/access/api-token-text.js';
 import { messageOf } from '@incus/base/fault.js';
 import { joinHostPort, splitHostPort } from '@incus/base/host-port.js';
 import { ConnectError } from '@incus/client/api-error.js';
@@ -6,7 +7,7 @@ import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import { fetchServerCertificate } from '@incus/client/server-certificate.js';
 import type { ServerCertificate } from '@incus/client/server-certificate.js';
-import { bareToken } from '@incus/client/token-text.js';
+import { apiTokenOf, bareToken } from '@incus/client/token-text.js';
 import type { TrustToken } from '@incus/client/trust-token.js';
 import { decodeTrustToken } from '@incus/client/trust-token.js';
 import { CodedError } from '../../coded-error.js';
@@ -14,6 +15,7 @@ import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
 import type { FlagValues } from '../../cli/flags.js';
 import { boolFlag, intFlag, textFlag } from '../../cli/flags.js';
+import { apiTokenFile, storeApiToken } from '../../config/api-tokens.js';
 import { createClientCertificate } from '../../config/client-certificate.js';
 import type { Remote } from '../../config/client-config.js';
 import { newRemote } from '../../config/client-config.js';
@@ -27,10 +29,10 @@ import { CERTIFICATE_FLAGS, keyPairOf, withKeyPair } from './own-certificate.js'
 const DEFAULT_PORT = '8443';
 const FLAGS = {
   'accept-certificate': boolFlag('Accept certificate'),
-  token: textFlag('Remote trust token'),
+  token: textFlag('Remote trust token, or API token'),
   protocol: textFlag('Server protocol (incus, oci or simplestreams)'),
   'credentials-helper': textFlag('Binary helper for retrieving credentials'),
-  'auth-type': textFlag('Server authentication type (tls or oidc)'),
+  'auth-type': textFlag('Server authentication type (tls, oidc or token)'),
   public: boolFlag('Public image server'),
   project: textFlag('Project to use for the remote'),
   keepalive: intFlag('Seconds to keep the connection open for later commands', { kind: 'uint32' }),
@@ -55,7 +57,11 @@ With several addresses, such as those of the members of a cluster, the client us
     if (name.includes(':')) throw new Error('Remote names may not contain colons');
     const existing = cli.config.remotes.get(name);
     if (existing !== undefined) throw new CodedError('remote-exists', `Remote ${name} exists as <${existing.addr}>`);
+    if (args.some((word) => /^incus_[\w-]{43}/.test(word)))
+      throw new Error('An API token has no address. Use: incus remote add NAME URL --token TOKEN');
     const pair = await keyPairOf(flags);
+    if (hasApiToken(flags) && (pair !== undefined || flags.keepalive > 0))
+      throw new Error('An API token cannot be used with a client certificate or --keepalive');
     if (pair !== undefined && !['', 'incus'].includes(flags.protocol))
       throw new Error('TLS client certificates can only be used with the incus protocol');
     const work = (): Promise<void> => addRemote(cli, name, args.length === 1 ? args : args.slice(1), flags);
@@ -66,6 +72,8 @@ With several addresses, such as those of the members of a cluster, the client us
 
 async function addRemote(cli: Cli, name: string, addresses: readonly string[], flags: Flags): Promise<void> {
   const token = decodeTrustToken(addresses[0]!);
+  if (token !== undefined && hasApiToken(flags)) throw new Error('Give either a trust token or an API token, not both');
+  if (hasApiToken(flags)) return addByApiToken(cli, name, remoteUrls('incus', addresses), flags);
   if (token !== undefined && addresses.length > 1) throw new Error('A token brings its own addresses. Change them with "remote set-urls"');
   if (token !== undefined) return addByToken(cli, name, bareToken(addresses[0]!), token, flags);
   if (flags.protocol === 'simplestreams' || flags.protocol === 'oci') {
@@ -226,6 +234,40 @@ async function addServer(cli: Cli, name: string, addr: string, flags: Flags): Pr
     if (remote.authType === 'tls') printLine(`Client certificate now trusted by server: ${name}`);
   }
   keep(cli, name, { ...remote, project: await projectFor(client, flags.project) });
+}
+
+const hasApiToken = (flags: Flags): boolean => flags['auth-type'] === 'token' || bareToken(flags.token).startsWith(TOKEN_PREFIX);
+
+async function addByApiToken(cli: Cli, name: string, addr: string, flags: Flags): Promise<void> {
+  if (addr.startsWith('unix:') || flags.public || !['', 'incus'].includes(flags.protocol))
+    throw new Error('An API token needs the HTTPS address of an Incus server, without --public');
+  if (!['', 'token'].includes(flags['auth-type'])) throw new Error(`An API token cannot be used with --auth-type ${flags['auth-type']}`);
+  const { config } = cli;
+  const { secret, fingerprint } = apiTokenOf(flags.token || askText(`API token for ${name}: `));
+  const remote = newRemote({ addr, protocol: 'incus', authType: 'token' });
+  const removeFiles = (): void => {
+    for (const file of [config.serverCertificatePath(name), config.path(...apiTokenFile(name))]) rmSync(file, { force: true });
+  };
+  // A certificate that an earlier attempt has left must not vouch for the server.
+  removeFiles();
+  try {
+    config.remotes.set(name, { ...remote, authType: '', public: true });
+    if (fingerprint !== undefined || !(await isKnownToSystem(() => imageServer(config, name)))) {
+      const certificate = await firstCertificate(addressList(remote));
+      if (fingerprint !== undefined && fingerprint !== certificate.fingerprint)
+        throw new Error(`Certificate fingerprint mismatch between API token and server ${quoted(addr)}. The token was not sent`);
+      if (fingerprint === undefined && !flags['accept-certificate']) confirmCertificate(certificate.fingerprint);
+      storeServerCertificate(cli, name, certificate);
+    }
+    config.remotes.set(name, remote);
+    storeApiToken(config, name, secret);
+    const client = await instanceServer(config, name);
+    if ((await client.server()).auth !== 'trusted') throw new Error('The server does not accept API tokens');
+    keep(cli, name, { ...remote, project: await projectFor(client, flags.project) });
+  } catch (error) {
+    removeFiles();
+    throw error;
+  }
 }
 
 /** True when the machine's own authorities vouch for the server. */

@@ -5,6 +5,7 @@ import { CodedError } from '../../coded-error.js';
 import type { Cli } from '../../cli/cli.js';
 import { command, group } from '../../cli/command.js';
 import { columnsFlag, formatFlag, textFlag } from '../../cli/flags.js';
+import { apiTokenFile } from '../../config/api-tokens.js';
 import type { ClientConfig, Remote } from '../../config/client-config.js';
 import { createClientCertificate } from '../../config/client-certificate.js';
 import { addressList } from '../../config/remote-addresses.js';
@@ -113,8 +114,8 @@ function copyGlobalCertificates(config: ClientConfig, from: string, to: string):
   }
 }
 
-/** Where the login to a remote is kept: its OIDC tokens, and the cookies of the stock client. */
-const LOGIN_FILES = [(remote: string) => ['oidctokens', `${remote}.json`], (remote: string) => ['jars', remote]];
+/** Where the login to a remote is kept: its OIDC tokens or API token, and the cookies of the stock client. */
+const LOGIN_FILES = [(remote: string) => ['oidctokens', `${remote}.json`], apiTokenFile, (remote: string) => ['jars', remote]];
 
 const rename = command({
   name: 'rename',
@@ -175,6 +176,7 @@ const switchTo = command({
   run({ cli, args }) {
     if (!cli.config.remotes.has(args[0]!))
       throw new CodedError({ code: 'unknown-remote', word: args[0]! }, `Remote ${args[0]!} doesn't exist`);
+    if (cli.config.isFromEnvironment(args[0]!)) throw new Error('The remote of INCUS_URL cannot be saved. Use "incus remote add"');
     cli.config.defaultRemote = args[0]!;
     cli.config.save();
   },

@@ -371,6 +371,10 @@ export const NEWER_FEATURES = {
   stackData: 25,
   // The tables of routes and their certificates.
   ingress: 25,
+  // Release 0.4.0 refuses a token that ends with a fingerprint.
+  pinnedTokens: 26,
+  // Release 0.4.0 ignores the caches of a run, and does not report how it ended.
+  runJobs: 26,
   // Release 0.4.0 ignores `x-successor` in a removal that is passed on to it.
   successors: 26,
   // Release 0.4.0 refuses the checkpoint tasks `freeze` and `thaw`.

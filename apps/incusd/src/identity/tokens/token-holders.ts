@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Fault } from '@incus/base/fault.js';
+import { parseApiToken } from '@incus/api/access/api-token-text.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { type AuthTokenRecord, recordAuthTokenUse } from '@incus/db/repositories/access/auth-tokens.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -8,9 +9,6 @@ import type { Identity, RolesOfGroups } from '../../core/access/caller.js';
 import type { GroupRights } from '../../core/access/group-rights.js';
 import { clock } from '../../core/clock.js';
 import type { Log } from '../../core/log.js';
-
-/** Tells tokens from those of OpenID Connect, and lets scanners find one that was published by mistake. */
-export const TOKEN_PREFIX = 'incus_';
 
 /** The last use is recorded no more often than this: each record is a change that all members store. */
 const USE_RECORDED_MS = 10 * 60_000;
@@ -34,8 +32,8 @@ export class TokenHolders {
   ) {}
 
   /** @throws Fault `unauthenticated` */
-  holder(secret: string, request: IncomingMessage, response: ServerResponse | undefined): Identity {
-    const secretHash = hashOf(secret);
+  holder(shown: string, request: IncomingMessage, response: ServerResponse | undefined): Identity {
+    const secretHash = hashOf(parseApiToken(shown)?.secret ?? shown);
     const token = this.groups.token(secretHash);
     if (token === undefined) throw new Fault('unauthenticated', 'Failed to authenticate: this token is unknown or was deleted');
     const { id, name, expiresAt } = token;

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
+import { TOKEN_PREFIX } from '@incus/api/access/api-token-text.js';
 import type { AuthToken, AuthTokenSecret, AuthTokensPost } from '@incus/api/access/auth-token.js';
 import { ZERO_TIME } from '@incus/api/values/envelope.js';
 import { expiryAfter } from '@incus/api/values/expiry.js';
@@ -17,7 +18,7 @@ import type { Caller } from '../../core/access/caller.js';
 import { lifecycleEvent } from '../../core/events/event-hub.js';
 import { StoreOf } from '../../core/store.port.js';
 import { checkIdentityName } from '../identity-name.js';
-import { hashOf, TOKEN_PREFIX } from './token-holders.js';
+import { hashOf } from './token-holders.js';
 import { type TrustedClock, TrustedClockOf } from '../../core/member/trusted-clock.js';
 
 const DEFAULT_EXPIRY = '90d';

@@ -27,6 +27,7 @@ test('a token may do what its groups may, and is never shown again', async () =>
   expect(token).toMatch(/^incus_[\w-]{43}$/);
   expect((await asked(token, '/1.0')).metadata).toMatchObject({ auth: 'trusted', auth_user_name: 'ci', auth_user_method: 'token' });
   expect((await asked(token, '/1.0/instances?project=web')).status).toBe(200);
+  expect((await asked(`${token}_${'0'.repeat(64)}`, '/1.0/instances?project=web')).status).toBe(200);
   expect((await asked(token, '/1.0/projects/db')).error).toBe('This needs the role "viewer" on project "db"');
   const shown = (): Promise<AuthToken> => slice.ok('GET', `${TOKENS}/ci`);
   await until(async () => (await shown()).last_used_at > '0001-01-02', 5000, 'the use to be recorded');

@@ -44,7 +44,7 @@ export class DetachedCommandsController {
   ): Promise<Reply> {
     const stdout = countOf('stdout', query.get('stdout'));
     const stderr = countOf('stderr', query.get('stderr'));
-    return sync(await this.commands.output(await this.instances.record(caller, name), id, stdout, stderr));
+    return sync(await this.commands.output(await this.instances.record(caller, name), id, stdout, stderr, query.get('reader') ?? ''));
   }
 
   @Post(':id/signal')

@@ -32,7 +32,7 @@ export class DetachedCommandsService {
       throw invalid('A detached command can have at most 64 KiB of arguments. Push a script instead', because('invalid-value', 'command'));
     const request = await this.exec.prepare(instance, post);
     return commands.start({ command: post.command, started_at: clock.timestamp() }, async (output) => {
-      await this.exec.runUnattended(caller, instance, { ...request, output });
+      await this.exec.runUnattended(caller, instance, { ...request, output, requiresCwd: post.cwd !== '' });
     });
   }
 
@@ -46,10 +46,12 @@ export class DetachedCommandsService {
     return found;
   }
 
-  async output(instance: InstanceRecord, id: string, stdoutAfter = 0, stderrAfter = 0): Promise<DetachedOutput> {
+  async output(instance: InstanceRecord, id: string, stdoutAfter = 0, stderrAfter = 0, reader = ''): Promise<DetachedOutput> {
+    if (!/^[\w-]{0,64}$/.test(reader)) throw invalid('Invalid reader: use up to 64 letters and digits', because('invalid-value', 'reader'));
     // The status comes first, so that the output of an ended command is complete.
     const command = await this.get(instance, id);
     const commands = this.commandsOf(instance);
+    if (reader !== '' && command.status === 'Running') await commands.hold(id, reader, { stdout: stdoutAfter, stderr: stderrAfter });
     return { command, stdout: await commands.read(id, 'stdout', stdoutAfter), stderr: await commands.read(id, 'stderr', stderrAfter) };
   }
 

@@ -4,6 +4,7 @@ import { invalid } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import type { DetachedCommandsPost } from '@incus/api/instances/instance-command.js';
 import type { InstanceExecControl, InstanceExecPost } from '@incus/api/instances/instance-exec.js';
+import { LIFETIME_KEYS } from '@incus/api/instances/lifetime.js';
 import { isCut, makeRoom } from '@incus/drivers/instance/recorded-output.js';
 import type { ExecRequest, ExecSession } from '@incus/drivers/instance/sessions.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
@@ -187,6 +188,8 @@ export class ExecService {
       group: gid,
       groups,
       cwd: post.cwd || instance.expandedConfig['oci.cwd'] || (environment['HOME'] ?? '/'),
+      // Incus ignores a missing directory, but has no runs.
+      requiresCwd: post.cwd !== '' && instance.config[LIFETIME_KEYS.holder] !== undefined,
       terminal: post.interactive ? { width: post.width ?? 0, height: post.height ?? 0 } : undefined,
     };
   }

@@ -22,6 +22,8 @@ export interface QueueOptions {
 /** Queues power requests for an instance's lock, and kills the guest for those that are overdue. */
 @Injectable()
 export class PowerQueue {
+  private readonly stopListeners = new Set<(id: number) => void>();
+
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(PowerMachine) private readonly machine: PowerMachine,
@@ -77,13 +79,25 @@ export class PowerQueue {
     if (isFailing) this.send(id, { kind: 'guest-failing' });
   }
 
+  /** Calls `listener` before the daemon ends a guest, but not for a guest that ends by itself. @returns How to remove it. */
+  onStop(listener: (id: number) => void): () => void {
+    this.stopListeners.add(listener);
+    return () => void this.stopListeners.delete(listener);
+  }
+
   /** Sends an event to the state machine, and begins the kills that it asks for. */
   send(id: number, event: RequestEvent<WaitingRequest>): void {
+    if (event.kind === 'stop-began') this.announceStop(id);
     for (const { request, interrupted } of this.machine.send(id, event)) request.kill = { interrupted, done: this.kill(request) };
+  }
+
+  private announceStop(id: number): void {
+    for (const listener of this.stopListeners) listener(id);
   }
 
   private async kill(request: WaitingRequest): Promise<void> {
     const { instance } = request;
+    this.announceStop(instance.id);
     try {
       // The instance may have been renamed since the request was queued.
       const current = this.store.readNow((view) => findInstanceById(view, instance.id)) ?? instance;

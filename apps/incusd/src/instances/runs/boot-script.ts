@@ -26,3 +26,17 @@ for file in /proc/[0-9]*/comm; do
 done
 exit 0
 `;
+
+/** Runs in a guest whose boot does not end. It prints the units or scripts that still run, one a line. */
+export const HANGING_SCRIPT = `
+read -r init </proc/1/comm
+if [ "$init" = systemd ] || [ /proc/1/exe -ef /lib/systemd/systemd ]; then
+  systemctl list-jobs --no-legend --no-pager --full | while read -r _ unit _ state; do
+    case $state in running*) echo "$unit" ;; esac
+  done
+  exit 0
+fi
+for file in /proc/[0-9]*/cmdline; do
+  tr '\\0' '\\n' <"$file" | grep -E '^/etc/(init|rc.?)[.]d/.|/(cloud-init|default[.]script|dhclient-script)$'
+done 2>&- | sort -u
+`;

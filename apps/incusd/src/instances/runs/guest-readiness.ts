@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import { because } from '@incus/base/refusal.js';
+import { within } from '@incus/base/within.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import type { RunRequest } from '@incus/api/instances/instance-run.js';
 import { isApplication } from '@incus/api/instances/oci-config.js';
@@ -12,9 +13,9 @@ import { StoreOf } from '../../core/store.port.js';
 import { networkFacts } from '../../networks/nics/network-facts.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { attachedNics } from '../devices/nic/nic-selectors.js';
-import { boundedOutcome } from '../health-checks/bounded-command.js';
+import { boundedOutcome, type CommandOutcome } from '../health-checks/bounded-command.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
-import { BOOT_SCRIPT, STILL_BOOTING } from './boot-script.js';
+import { BOOT_SCRIPT, HANGING_SCRIPT, STILL_BOOTING } from './boot-script.js';
 import { until } from '../../core/deadline.js';
 
 const USUAL_TIMEOUT_S = 300;
@@ -25,6 +26,9 @@ const EARLY_ADDRESS_MS = 2_000;
 const LATE_ADDRESS_MS = 30_000;
 /** The agent of a VM reboots it after it has seeded cloud-init. */
 const REBOOT_GAP_MS = 3_000;
+const DIAGNOSIS_MS = 5_000;
+const NAMED_UNITS_MAX = 5;
+const BOOTING = 'its boot has not ended';
 const PAUSE_MS = { min: 3, max: 500 };
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/run/current-system/sw/bin';
 
@@ -51,8 +55,9 @@ export class GuestReadiness {
       const lack = await (isHasty ? this.untilAgent(instance, ended.signal) : this.untilReady(instance, ended.signal));
       cancelled.throwIfAborted();
       if (lack === undefined) return;
+      const cause = lack === BOOTING ? await this.whatHangs(instance) : '';
       const remedy = because('unavailable', '', { label: 'Check the image and the network, or do not wait for the guest' });
-      throw new Fault('unavailable', `Instance "${instance.name}" did not become ready: ${lack}`, remedy);
+      throw new Fault('unavailable', `Instance "${instance.name}" did not become ready: ${lack}${cause}`, remedy);
     } finally {
       clearTimeout(timer);
       cancelled.removeEventListener('abort', end);
@@ -79,7 +84,7 @@ export class GuestReadiness {
   private async poll({ id }: InstanceRecord, probe: Probe, limitMs: number, signal: AbortSignal): ReturnType<Probe> {
     const beganMs = performance.now();
     const givenUp = new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
-    let lack: string | undefined = 'its boot has not ended';
+    let lack: string | undefined = BOOTING;
     while (!signal.aborted) {
       if (!(await until(() => this.runtime.isActive(id), REBOOT_GAP_MS, 50)))
         throw invalid('Instance is not running', coded('instance-stopped'));
@@ -111,14 +116,28 @@ export class GuestReadiness {
     };
   }
 
-  /** A guest without a shell (126, 127) cannot be asked, and counts as booted. */
-  private async askGuest(instance: InstanceRecord, script: string, signal: AbortSignal): ReturnType<Probe> {
+  /** The end of a sentence. Empty if the guest does not tell. */
+  private async whatHangs(instance: InstanceRecord): Promise<string> {
+    const ended = new AbortController();
+    const [answer] = await Promise.allSettled([within(DIAGNOSIS_MS, this.runScript(instance, HANGING_SCRIPT, ended.signal))]);
+    ended.abort();
+    const lines = answer.status === 'fulfilled' ? (answer.value?.output.split('\n') ?? []) : [];
+    const units = lines.filter((line) => /^[\w@:./\\-]{1,128}$/.test(line)).slice(0, NAMED_UNITS_MAX);
+    return units.length === 0 ? '' : `, and waits for ${units.join(', ')}`;
+  }
+
+  private async runScript(instance: InstanceRecord, script: string, signal: AbortSignal): Promise<CommandOutcome> {
     const request = { command: ['/bin/sh', '-c', script], environment: { PATH }, user: 0, group: 0, cwd: '/', terminal: undefined };
     const handle = this.runtime.requireHandle(instance.id);
     const session = await this.runtime.driver(instance.type).exec(this.specs.known(instance), handle, request);
     session.stdin.end();
-    const { status } = await boundedOutcome(session, signal);
+    return boundedOutcome(session, signal);
+  }
+
+  /** A guest without a shell (126, 127) cannot be asked, and counts as booted. */
+  private async askGuest(instance: InstanceRecord, script: string, signal: AbortSignal): ReturnType<Probe> {
+    const { status } = await this.runScript(instance, script, signal);
     if ([0, 126, 127].includes(status)) return undefined;
-    return status === STILL_BOOTING ? 'its boot has not ended' : `the check of its boot ended with status ${status}`;
+    return status === STILL_BOOTING ? BOOTING : `the check of its boot ended with status ${status}`;
   }
 }

@@ -1,9 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid } from '@incus/base/fault.js';
 import { because } from '@incus/base/refusal.js';
-import type { RunMessage, RunRequest } from '@incus/api/instances/instance-run.js';
+import type { RunRequest } from '@incus/api/instances/instance-run.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
-import { isApplication } from '@incus/api/instances/oci-config.js';
 import type { Caller } from '../../core/access/caller.js';
 import { keepAlive } from '../../core/events/events.upgrade.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
@@ -13,7 +12,9 @@ import { OperationsService } from '../../core/operations/operations.service.js';
 import { SecretSockets } from '../../core/operations/secret-sockets.js';
 import { resourcesOf } from '../core/instance-resources.js';
 import { ReadyInstances } from './ready-instances.js';
+import { RunCaches } from './run-caches.js';
 import { type HeldInstance, RunInstances } from './run-instances.js';
+import { RunReports, type RunWatch } from './run-reports.js';
 
 /** `POST /1.0/instances` with `x_run`: an instance that lives as long as one websocket of its client (decision 113). */
 @Injectable()
@@ -23,32 +24,39 @@ export class RunsService {
     @Inject(ReadyInstances) private readonly ready: ReadyInstances,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @PeersOf private readonly peers: Peers,
+    @Inject(RunCaches) private readonly caches: RunCaches,
+    @Inject(RunReports) private readonly reports: RunReports,
   ) {}
 
   /** Call it before the request is forwarded: an older member would create an instance that stays. @throws Fault `invalid` */
   check(post: InstancesPost): void {
     this.peers.gate.require('lifetimes', 'start a run');
+    if (post.x_run?.caches?.length) this.peers.gate.require('runJobs', 'give a run a cache');
     if (post.source.type !== 'image')
       throw invalid('A run needs an image', because('invalid-value', 'source', { label: 'Name an image as the source' }));
   }
 
   /** @returns Undefined if no such instance is ready. */
   async withKeptReady(caller: Caller, post: InstancesPost): Promise<Operation | undefined> {
+    if (post.x_run?.caches?.length) return undefined;
     const held = await this.ready.claim(caller, post);
     return held && this.lend(caller, held);
   }
 
-  async begin(caller: Caller, post: InstancesPost, request: RunRequest): Promise<Operation> {
+  async begin(caller: Caller, asked: InstancesPost, request: RunRequest): Promise<Operation> {
+    const post = await this.caches.attach(caller, asked);
     return (await this.withKeptReady(caller, post)) ?? this.lend(caller, await this.instances.launch(caller, post, request, 'run'));
   }
 
   private lend(caller: Caller, held: HeldInstance): Operation {
     const sockets = new SecretSockets(['control']);
     const run = async (operation: Operation, signal: AbortSignal): Promise<void> => {
+      const watch = this.reports.watch(held);
       try {
-        await untilClientLeaves(held, sockets, signal);
+        await untilClientLeaves(held, watch, sockets, signal);
       } finally {
         sockets.closeAll();
+        operation.updateMetadata({ report: await watch.end() });
         const warn = warningsOf(operation);
         if (held.hasExpired()) warn(`Instance "${held.name}" expired during the run. Give the run a longer lifetime`);
         if (!(await held.release())) warn(`Instance "${held.name}" still exists. Unless it is protected, the server deletes it later`);
@@ -74,7 +82,12 @@ export class RunsService {
   }
 }
 
-async function untilClientLeaves(held: HeldInstance, sockets: SecretSockets<'control'>, cancelled: AbortSignal): Promise<void> {
+async function untilClientLeaves(
+  held: HeldInstance,
+  watch: RunWatch,
+  sockets: SecretSockets<'control'>,
+  cancelled: AbortSignal,
+): Promise<void> {
   await sockets.wait(['control'], cancelled);
   const socket = sockets.get('control');
   if (socket === undefined || socket.readyState !== socket.OPEN) return;
@@ -85,8 +98,7 @@ async function untilClientLeaves(held: HeldInstance, sockets: SecretSockets<'con
   socket.once('close', end).resume();
   const stopPings = keepAlive(socket);
   try {
-    const { name, config } = await held.untilReady(over.signal);
-    socket.send(JSON.stringify({ name, application: isApplication(config) } satisfies RunMessage));
+    socket.send(JSON.stringify(await watch.begin(await held.untilReady(over.signal))));
     await ended;
   } finally {
     stopPings();

@@ -1,6 +1,6 @@
 import { CUT, TEXT_LENGTH_MAX } from '@incus/base/secret-remover.js';
 import { hideUrlSecrets } from '@incus/base/url-secrets.js';
-import { TOKEN_PREFIX } from '../../identity/tokens/token-holders.js';
+import { TOKEN_PREFIX } from '@incus/api/access/api-token-text.js';
 import { type KnownSecrets, REDACTED } from './known-secrets.js';
 import { mayHoldSecret } from './secret-keys.js';
 

@@ -62,9 +62,17 @@ async function start(place: ExecPlace, request: ExecRequest, handover: SocketHan
       ...[String(variables.length), ...Object.keys(carriers)],
       ...request.command,
     ],
-    { ...SESSION, env: { ...carriers, ...recordingLimits(output), INCUS_GROUPS: (request.groups ?? []).join(',') } },
+    {
+      ...SESSION,
+      env: {
+        ...carriers,
+        ...recordingLimits(output),
+        ...(request.requiresCwd && { INCUS_NEEDS_CWD: '1' }),
+        INCUS_GROUPS: (request.groups ?? []).join(','),
+      },
+    },
   );
-  await awaitRunning(child, terminal !== undefined);
+  await awaitRunning(child, request);
   handover?.watch(child.control);
   child.control.resume();
   const order = (line: string): void => {
@@ -88,17 +96,19 @@ function recordingLimits(output: ExecRequest['output']): Record<string, string> 
 }
 
 /** The sidecar's first line on the control stream is "p PID" or "e REASON"; without one, what it wrote to stderr. */
-async function awaitRunning(child: ControlledProcess, terminal: boolean): Promise<void> {
+async function awaitRunning(child: ControlledProcess, { terminal, cwd }: ExecRequest): Promise<void> {
   const answer = await firstLine(child);
   if (answer.startsWith('p ')) {
     // With a terminal the command has no stderr of its own; what is left on it is the sidecar's.
-    if (terminal) child.stderr.resume();
+    if (terminal !== undefined) child.stderr.resume();
     return;
   }
   const reason = answer.startsWith('e ') ? answer.slice(2).trim() : await complaint(child);
   child.control.resume();
   child.stdin.destroy();
   child.stdout.destroy();
+  const cwdProblem = /^change directory: (.*)/.exec(reason)?.[1];
+  if (cwdProblem !== undefined) throw new Fault('invalid', `Cannot run the command in the directory ${JSON.stringify(cwd)}: ${cwdProblem}`);
   throw new Fault('internal', `Failed to run command in the instance: ${reason}`);
 }
 
