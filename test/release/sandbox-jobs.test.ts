@@ -1,9 +1,11 @@
 /** What a pipeline needs of `incus run`, as a tenant that has only a token, on real containers. */
 import { execFileSync, spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import { connect, type Incus } from '@incus/client/index.js';
 import { type CommandResult, TestDaemon } from '../fixtures/daemon.js';
@@ -131,8 +133,8 @@ test('a job whose instance is stopped from outside is interrupted', async () => 
 });
 
 test('a slow reader gets all output of a script that exits with 127', () => {
-  const pipeline = `"$0" run tiny -- sh -c 'seq 500000; exit 127' | while read -r line; do last=$line; echo $last; done | tail -n 1`;
-  expect(execFileSync('sh', ['-c', pipeline, join(ROOT, 'bin/incus')], { env: { ...process.env, ...env }, encoding: 'utf8' })).toBe(
+  const script = `"$0" run tiny -- sh -c 'seq 500000; exit 127' | while read -r line; do last=$line; echo $last; done | tail -n 1`;
+  expect(execFileSync('sh', ['-c', script, join(ROOT, 'bin/incus')], { env: { ...process.env, ...env }, encoding: 'utf8' })).toBe(
     '500000\n',
   );
 });
@@ -170,4 +172,18 @@ test('a boot that never ends names its script', async () => {
   await incus.instances.commands('slow').start(['/etc/init.d/rc']);
   await expect(incus.instances.ready('slow', { timeout: 3 })).rejects.toThrow('and waits for /etc/init.d/rc');
   await incus.instances.delete('slow', { force: true });
+});
+
+test('a file server that reads from the Unix socket of its client ends with the daemon', async () => {
+  await incus.instances.launch({ name: 'files', image: 'tiny' });
+  const local = await connect({ socket: join(daemon.dir, 'unix.socket'), project: 'ci' });
+  const sftp = await local.instances.files('files').sftp();
+  const content = randomBytes(3 * 1024 ** 2);
+  await pipeline([content], sftp.createWriteStream('/large'));
+  expect((await incus.instances.files('files').read('/large')).equals(content)).toBe(true);
+  await daemon.crash();
+  await expect(sftp.stat('/large')).rejects.toThrow();
+  local.close();
+  await daemon.launch();
+  await incus.instances.delete('files', { force: true });
 });

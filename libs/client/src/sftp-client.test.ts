@@ -114,6 +114,18 @@ test.each([Infinity, 10_000, 32_767])('a file comes back as it was written, also
   expect(read.equals(content)).toBe(true);
 });
 
+test('an upload reuses its buffers only after their answers', async () => {
+  const { client, server } = await start();
+  const large = Buffer.concat(Array.from({ length: 8 }, () => content));
+  let at = 0;
+  await client.upload('/f', (buffer) => {
+    const count = large.copy(buffer, 0, at);
+    at += count;
+    return count;
+  });
+  expect(server.files.get('/f')!.equals(large)).toBe(true);
+});
+
 test('attributes and failures are told', async () => {
   const { client, server } = await start();
   server.files.set('/d', content);

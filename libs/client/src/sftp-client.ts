@@ -211,6 +211,31 @@ export class SftpClient {
     return new SftpWriteStream(this, () => Promise.resolve(handle));
   }
 
+  /**
+   * As {@link createWriteStream}, for large files: it reuses a few buffers, because fresh memory costs more than sending it.
+   * @param fill Puts the next bytes into a buffer. It returns their number, and 0 at the end.
+   */
+  async upload(file: string, fill: (buffer: Buffer) => number): Promise<void> {
+    const handle = await this.openFile(file, writeFlags(false));
+    const inFlight: Promise<Buffer>[] = [];
+    try {
+      for (let offset = 0; ; ) {
+        const isFull = inFlight.length * this.writeBytes >= IN_FLIGHT_BYTES;
+        const buffer = isFull ? await inFlight.shift()! : Buffer.allocUnsafe(this.writeBytes);
+        const count = fill(buffer);
+        if (count === 0) break;
+        const written = this.writeAt(handle, offset, buffer.subarray(0, count)).then(() => buffer);
+        written.catch(() => undefined); // It is reported in order.
+        inFlight.push(written);
+        offset += count;
+      }
+      await Promise.all(inFlight);
+    } finally {
+      await Promise.allSettled(inFlight);
+      if (this.ended === undefined) await this.closeHandle(handle);
+    }
+  }
+
   /** @param flags Of `OpenFlag`. */
   async open(file: string, flags: number, attributes: FileAttributes = {}): Promise<OpenFile> {
     const handle = await this.openFile(file, flags, attributes);

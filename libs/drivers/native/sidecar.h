@@ -222,7 +222,9 @@ struct handover {
 	unsigned char head[10];
 	size_t head_start, head_end, body;
 };
-/* `name` is "PID:DESCRIPTOR:INODE", or NULL. A socket that cannot be borrowed is reported as returned. */
+/* A copy of the daemon's socket "PID:DESCRIPTOR:INODE", or -1. */
+int borrow_socket(const char *name);
+/* `name` is that of borrow_socket, or NULL. A socket that cannot be borrowed is reported as returned. */
 void handover_open(struct handover *handover, const char *name, int control);
 bool handover_pending(const struct handover *handover);
 /* Begins a frame with at most `limit` bytes of the pipe `from`; less than 0 is without a limit. Returns as read() does. */

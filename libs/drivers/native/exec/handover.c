@@ -14,7 +14,7 @@
 #define FRAME_MAX (128 * 1024)
 #define FINAL_BINARY 0x82
 
-static int borrow(const char *name)
+int borrow_socket(const char *name)
 {
 	int pid, number, pidfd, fd;
 	unsigned long long inode;
@@ -36,7 +36,7 @@ void handover_open(struct handover *handover, const char *name, int control)
 	*handover = (struct handover){ .socket = -1, .control = control };
 	if (name == NULL)
 		return;
-	handover->socket = borrow(name);
+	handover->socket = borrow_socket(name);
 	if (handover->socket >= 0 && pipe2(handover->pipe, O_CLOEXEC | O_NONBLOCK) == 0)
 		return;
 	if (handover->socket >= 0)

@@ -5,6 +5,7 @@
  * tree is the one its processes see, with their user ids; of a stopped one it is ROOT, whose ids on disk are the
  * container's. Either way the tree is our root directory, so no link in it, however hostile, leads out.
  * Requests that write run in the CGROUPs of a running container: see sftp-writer.c. INCUS_RUN_DIR names its run directory.
+ * With INCUS_CLIENT_SOCKET, requests come straight from that socket of the daemon. Our first byte, "y" or "n", says whether we got it.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -143,7 +144,8 @@ int command_files(int argc, char **argv)
 	struct rlimit files = { .rlim_cur = 1024, .rlim_max = 1024 };
 	bool read_only, no_set_id;
 	char **groups = argc > 6 && strcmp(argv[5], "cgroups") == 0 ? argv + 6 : NULL;
-	int descriptors;
+	const char *lent = getenv("INCUS_CLIENT_SOCKET");
+	int descriptors, client;
 	pid_t pid;
 
 	errno = 0;
@@ -161,12 +163,16 @@ int command_files(int argc, char **argv)
 	descriptors = open("/proc", O_PATH | O_DIRECTORY | O_CLOEXEC);
 	if (descriptors < 0)
 		fail("open /proc");
+	client = lent == NULL ? -1 : borrow_socket(lent);
 	if (pid != 0)
 		enter_running(pid, strtoull(argv[3], NULL, 10), groups, argv);
 	else
 		enter_stopped(argv[4], read_only);
-	if (dup2(STREAM_FD, STDIN_FILENO) < 0 || dup2(STREAM_FD, STDOUT_FILENO) < 0)
+	if (dup2(client >= 0 ? client : STREAM_FD, STDIN_FILENO) < 0 || dup2(STREAM_FD, STDOUT_FILENO) < 0)
 		fail("no stream");
+	if (lent != NULL && write_all(STDOUT_FILENO, client >= 0 ? "y" : "n", 1) < 0)
+		fail("no stream");
+	close(client);
 	close(STREAM_FD);
 	umask(0);
 	setrlimit(RLIMIT_NOFILE, &files);

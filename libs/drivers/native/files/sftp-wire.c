@@ -1,6 +1,7 @@
 #define _GNU_SOURCE
 #include <ctype.h>
 #include <errno.h>
+#include <poll.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -227,6 +228,14 @@ void answer_errno(uint32_t id, int error)
 		      text);
 }
 
+/* A client's socket does not block, and stays open when the daemon ends the session by closing our output. */
+static bool await_requests(void)
+{
+	struct pollfd polled[] = { { .fd = STDIN_FILENO, .events = POLLIN }, { .fd = STDOUT_FILENO } };
+
+	return poll(polled, 2, -1) < 0 ? errno == EINTR : polled[1].revents == 0;
+}
+
 int sftp_serve(int descriptors, bool (*answer)(int descriptors, const unsigned char *packet, size_t size))
 {
 	static unsigned char in[2 * PACKET_MAX];
@@ -235,7 +244,7 @@ int sftp_serve(int descriptors, bool (*answer)(int descriptors, const unsigned c
 	for (;;) {
 		ssize_t count = read(STDIN_FILENO, in + used, sizeof(in) - used);
 
-		if (count < 0 && errno == EINTR)
+		if (count < 0 && (errno == EINTR || (errno == EAGAIN && await_requests())))
 			continue;
 		if (count <= 0)
 			return count == 0 ? 0 : 1;

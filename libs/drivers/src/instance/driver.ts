@@ -107,6 +107,8 @@ export interface InstanceDriver<Spec extends InstanceSpec = InstanceSpec> {
   clearConsoleLog(spec: Spec): Promise<void>;
   /** A stream speaking SFTP version 3, confined to the instance's tree; works on stopped instances (handle undefined). */
   openFiles(spec: Spec, handle: InstanceHandle | undefined): Promise<Duplex>;
+  /** As `openFiles`, with a server that reads its requests from a connection of `lendInput`. */
+  openFilesFor?(spec: Spec, handle: InstanceHandle | undefined, input: string): Promise<Duplex>;
   /** A TCP connection that is made inside the running instance, and ends with it. `signal` gives up connecting, and has no effect later. */
   connectPort(spec: Spec, target: PortTarget, signal: AbortSignal): Promise<Duplex>;
   /** Log files by name (`lxc.log`, `console.log`, …) → absolute path. */

@@ -1,4 +1,4 @@
-import { createReadStream, type Stats } from 'node:fs';
+import { closeSync, createReadStream, openSync, readSync, type Stats } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
 import { type SftpClient, SftpError } from '@incus/client/sftp-client.js';
 import { CodedError } from '../../coded-error.js';
@@ -28,8 +28,22 @@ export async function send(cli: Cli, sftp: SftpClient, { name, handle, stats }: 
       yield chunk as Buffer;
     }
   }
+  // A regular file never makes a read wait for long.
+  const sendRegular = async (): Promise<void> => {
+    const fd = handle?.fd ?? openSync(name, 'r');
+    const fill = (buffer: Buffer): number => {
+      const count = readSync(fd, buffer);
+      if (count > 0) onBytes(count, stats.size);
+      return count;
+    };
+    try {
+      await writeFile(sftp, target, fill, owner);
+    } finally {
+      if (handle === undefined) closeSync(fd);
+    }
+  };
   try {
-    await onFiles(() => writeFile(sftp, target, content(), owner));
+    await onFiles(() => (stats.isFile() && name !== STDIN ? sendRegular() : writeFile(sftp, target, content(), owner)));
   } catch (error) {
     if (error instanceof SftpError) throw new Error(`Failed to write ${quoted(target)}: ${error.message}`, { cause: error });
     // A directory can be opened, but not read.

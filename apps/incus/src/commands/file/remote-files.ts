@@ -129,11 +129,11 @@ export async function applyOwnership(sftp: SftpClient, path: string, { uid, gid,
 export async function writeFile(
   sftp: SftpClient,
   path: string,
-  content: Readable | AsyncIterable<Buffer>,
+  content: Readable | AsyncIterable<Buffer> | Parameters<SftpClient['upload']>[1],
   owner: Ownership,
 ): Promise<void> {
   if (Math.max(owner.uid ?? 0, owner.gid ?? 0) >= COMMON_IDS) await tryOwner(sftp, path, owner);
-  await pipeline(content, sftp.createWriteStream(path));
+  await (typeof content === 'function' ? sftp.upload(path, content) : pipeline(content, sftp.createWriteStream(path)));
   await applyOwnership(sftp, path, owner);
 }
 

@@ -8,6 +8,8 @@ export type FileDeed = 'retrieved' | 'pushed' | 'deleted';
 export interface FileTree {
   /** A new connection to a server that speaks SFTP version 3 and lets nobody out of the tree. */
   connect(): Promise<Duplex>;
+  /** As `connect`, to a server that reads its requests from a connection of `lendInput`. */
+  readonly connectFor?: ((input: string) => Promise<Duplex>) | undefined;
   /** Takes the connection of an earlier request, and gives it to a later one. */
   readonly kept?: KeptConnection;
   /** Of a snapshot: whoever asks for a change is told so. */

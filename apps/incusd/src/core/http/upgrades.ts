@@ -39,6 +39,8 @@ export interface Upgrade {
   readonly readJson: () => Promise<unknown>;
   /** Completes a raw upgrade (`Upgrade: sftp`) and hands over the connection with bytes already received. */
   readonly acceptRaw: (protocol: string) => Duplex;
+  /** What `acceptRaw` will return, if no bytes came behind the request. Write nothing to it. */
+  readonly unread?: Duplex | undefined;
 }
 
 export interface UpgradeRoute {
@@ -111,6 +113,7 @@ export class Upgrades {
             this.sockets.off('headers', add); // the answer has been written, or the handshake refused
           }
         },
+        unread: head.length === 0 ? socket : undefined,
         acceptRaw: (name) => {
           accepted = true;
           socket.write(`HTTP/1.1 101 Switching Protocols\r\nUpgrade: ${name}\r\nConnection: Upgrade\r\n\r\n`);
@@ -158,7 +161,7 @@ export class Upgrades {
   private async handle(
     request: IncomingMessage,
     { route, method, params, path }: Found,
-    { accept, acceptRaw, readJson }: Pick<Upgrade, 'accept' | 'acceptRaw' | 'readJson'>,
+    { accept, acceptRaw, readJson, unread }: Pick<Upgrade, 'accept' | 'acceptRaw' | 'readJson' | 'unread'>,
   ): Promise<void> {
     const caller = identify(request, undefined, this.trust);
     await this.lifecycle.settled(path);
@@ -172,6 +175,7 @@ export class Upgrades {
       caller,
       params,
       readJson,
+      unread,
       query: queryOf({ url: request.url ?? '' }),
       accept: async (headers) => {
         if (!isHandshake(request)) throw new BadHandshake();

@@ -31,8 +31,11 @@ export class InstanceFiles implements FileTrees {
     const isRunning = this.runtime.isRunning(instance.id);
     // After a move in a shared pool, the volume arrives later than the row.
     if (!isRunning) await this.volumes.reach(this.specs.volumeOf(instance));
+    const driver = this.runtime.driver(instance.type);
+    const openFor = driver.openFilesFor?.bind(driver);
     return {
-      connect: () => this.runtime.driver(instance.type).openFiles(this.specs.known(instance), this.runtime.handle(instance.id)),
+      connect: () => driver.openFiles(this.specs.known(instance), this.runtime.handle(instance.id)),
+      connectFor: openFor && ((input) => openFor(this.specs.known(instance), this.runtime.handle(instance.id), input)),
       mayLoseServer: isRunning,
       ...(isRunning ? { kept: this.kept.of(instance.id) } : {}),
       // As in Incus 6.0, file events have no requestor.

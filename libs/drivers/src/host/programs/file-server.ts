@@ -16,6 +16,8 @@ export type ServedTree = {
   readonly groups?: readonly string[];
   /** With `seenBy`: the container's run directory, which has the record of its confinement. */
   readonly runDir?: string;
+  /** The name of a connection of `lendInput`, from which the server then reads its requests. */
+  readonly input?: string | undefined;
 };
 
 export interface FileServer {
@@ -32,6 +34,7 @@ export async function startFileServer(sidecar: string, tree: ServedTree): Promis
   const { restriction, groups = [] } = tree;
   const options = restriction !== undefined ? [restriction] : groups.length > 0 ? ['cgroups', ...groups] : [];
   const env: Record<string, string> = tree.runDir === undefined ? {} : { INCUS_RUN_DIR: tree.runDir };
+  if (tree.input !== undefined) env['INCUS_CLIENT_SOCKET'] = tree.input;
   const server = await startControlled([sidecar, 'files', String(pid), startTicks, tree.path, ...options], { ...SESSION, env });
   server.stdin.end();
   server.stdout.resume();

@@ -13,9 +13,10 @@ export async function serveFiles(
   container: RunningContainer | undefined,
   rootfsPath: string,
   servers: Set<SessionProcess>,
+  input: string | undefined,
 ): Promise<Duplex> {
   const groups = container === undefined ? [] : chargedGroups(cgroups, container.groups);
-  const server = await startFileServer(sidecarPath, { path: rootfsPath, seenBy: container?.record.init, groups, runDir });
+  const server = await startFileServer(sidecarPath, { path: rootfsPath, seenBy: container?.record.init, groups, runDir, input });
   const lists = container === undefined ? [servers] : [servers, container.sessions];
   for (const list of lists) list.add(server);
   // The client sees a failure as the end of its stream.

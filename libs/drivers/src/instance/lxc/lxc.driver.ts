@@ -440,12 +440,16 @@ export class LxcDriver
     return exitStatusIn(await readLog(filesOf(this.paths, key).logFile));
   }
 
-  async openFiles(spec: ContainerSpec, handle: InstanceHandle | undefined): Promise<Duplex> {
+  openFiles(spec: ContainerSpec, handle: InstanceHandle | undefined): Promise<Duplex> {
+    return this.openFilesFor(spec, handle, undefined);
+  }
+
+  async openFilesFor(spec: ContainerSpec, handle: InstanceHandle | undefined, input: string | undefined): Promise<Duplex> {
     const found = handle === undefined ? undefined : await this.running.find(spec);
     // If the container has just stopped, its files on disk are served.
     const container = found !== undefined && isRunning(found.record.init) ? found : undefined;
     const place = { sidecarPath: this.paths.sidecarPath, cgroups: this.host().cgroups, runDir: filesOf(this.paths, spec.key).dir };
-    return serveFiles(place, container, spec.rootfsPath, this.fileServers);
+    return serveFiles(place, container, spec.rootfsPath, this.fileServers, input);
   }
 
   async connectPort(spec: ContainerSpec, target: PortTarget, signal: AbortSignal): Promise<Duplex> {
