@@ -5,7 +5,7 @@ import { decode } from '@incus/api/values/decode.js';
 import { InstancesPostSchema } from '@incus/api/instances/instance.schema.js';
 import type { Caller } from '../core/access/caller.js';
 import { readJson } from '../core/http/body.js';
-import { accepted, acceptedElsewhere, type Reply } from '../core/http/reply.js';
+import { accepted, type Reply } from '../core/http/reply.js';
 import { CallerOf, HttpRequest, QueryOf } from '../core/http/request.js';
 import { GuestImportService } from './imports/guest-import.service.js';
 import { bodyOf, importOptionsOf } from './imports/import-request.js';
@@ -34,11 +34,10 @@ export class InstanceCreateController {
       return accepted(await this.imports.receive(caller, bodyOf(request), importOptionsOf(request)));
     const asked = decode(InstancesPostSchema, await readJson(request));
     if (asked.x_run) this.runs.check(asked);
-    const placed = await this.placement.place(caller, asked, target);
-    if (placed.elsewhere !== undefined) return acceptedElsewhere(placed.elsewhere);
-    const { post } = placed;
-    if (post.x_run) return accepted(await this.runs.begin(caller, post, post.x_run));
-    if (post.source.type === 'copy' || post.source.type === 'migration') return accepted(await this.copying.begin(caller, post));
-    return accepted(await this.creation.create(caller, post));
+    return this.placement.place(caller, asked, target, (post) => {
+      if (post.x_run) return this.runs.begin(caller, post, post.x_run);
+      const isCopy = post.source.type === 'copy' || post.source.type === 'migration';
+      return isCopy ? this.copying.begin(caller, post) : this.creation.create(caller, post);
+    });
   }
 }

@@ -222,6 +222,8 @@ import { ReadyReconciler } from './runs/ready.reconciler.js';
 import { ReadyRooms } from './runs/ready-rooms.js';
 import { RunDrainController } from './runs/run-drain.controller.js';
 import { RunDrain } from './runs/run-drain.js';
+import { RunCaches } from './runs/run-caches.js';
+import { RunReports } from './runs/run-reports.js';
 import { RunInstances } from './runs/run-instances.js';
 import { RunsService } from './runs/runs.service.js';
 import { ReadinessController } from './runs/readiness.controller.js';
@@ -340,6 +342,8 @@ import { UpdateGates } from './ports/update-gates.js';
     ReadyRooms,
     ReadyShortfalls,
     RunDrain,
+    RunCaches,
+    RunReports,
     RunInstances,
     RunsService,
     LiveUpdate,

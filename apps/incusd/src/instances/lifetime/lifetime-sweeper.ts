@@ -1,5 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { ConfirmedMs } from '@incus/base/clock.js';
+import { Fault } from '@incus/base/fault.js';
+import { coded } from '@incus/base/standard-refusal.js';
 import { LIFETIME_KEYS } from '@incus/api/instances/lifetime.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { changedLifetimes, hasLifetime, listLifetimes } from '@incus/db/repositories/instances/lifetimes.repository.js';
@@ -56,6 +58,12 @@ export class LifetimeSweeper {
     this.stopWatching();
     await this.loop.stop();
     await this.retries.stop();
+  }
+
+  /** An evacuation waits for the holders that it finds, so none may come after it has begun. @throws Fault `forbidden` */
+  hold(holder: string): void {
+    if (this.thisMember.isEvacuated) throw new Fault('forbidden', 'Cluster member is evacuated', coded('member-evacuated'));
+    this.holders.add(holder);
   }
 
   /**

@@ -17,6 +17,8 @@ import { noMemberFault, PlacementPlanner } from './placement-planner.js';
 import { RequestedInstances } from './requested-instances.js';
 import { checkTarget } from '../../core/member/member-targets.js';
 import { isRoutedHere } from '../../core/member/witness-routing.js';
+import { accepted, acceptedElsewhere, type Reply } from '../../core/http/reply.js';
+import type { Operation } from '../../core/operations/operation.js';
 
 /** The member for a new instance, and the request to send to it. */
 export interface ChosenPlace {
@@ -45,14 +47,14 @@ export class InstancePlacement {
 
   /**
    * Chooses a member, and forwards the request unless it is this one. It chooses again if an evacuation has begun there since.
-   * @returns With the operation that a different member began. @throws Fault as {@link choose}, or as that member
+   * @param here Begins the creation on this member. @throws Fault as {@link choose}, or as the member
    */
-  async place(caller: Caller, asked: InstancesPost, target: string): Promise<{ post: InstancesPost; elsewhere?: OperationRecord }> {
+  async place(caller: Caller, asked: InstancesPost, target: string, here: (post: InstancesPost) => Promise<Operation>): Promise<Reply> {
     const isFree = target === '' || target.startsWith('@');
     for (let attempt = 1; ; attempt++) {
       try {
         const { node, post } = await this.choose(caller, asked, target);
-        return node === undefined ? { post } : { post, elsewhere: await this.forward(caller, node, post) };
+        return node === undefined ? accepted(await here(post)) : acceptedElsewhere(await this.forward(caller, node, post));
       } catch (error) {
         if (!isFree || attempt === ATTEMPTS_MAX || !isEvacuation(error)) throw error;
       }

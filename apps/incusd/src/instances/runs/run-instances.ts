@@ -115,7 +115,7 @@ export class RunInstances {
   }
 
   private holding<T>(holder: string, work: () => Promise<T>): Promise<T> {
-    this.sweeper.holders.add(holder);
+    this.sweeper.hold(holder);
     return work().catch(async (error: unknown) => {
       await this.sweeper.release(holder);
       throw error;
