@@ -44,6 +44,7 @@ import { EGRESS_KEY } from '@incus/api/instances/egress-config.js';
 import { requireCeilingEnforceable } from '@incus/db/repositories/admission/egress-rules.js';
 import { inTurns } from '../core/sliced-read.js';
 import { instanceUrls, OWNERS_SLICE } from '../core/instance-urls.js';
+import { warnOfEmptyEgress, warnOfRemovedEgress } from '../instances/core/lifted-egress.js';
 
 /** Every project with profiles of its own has one of this name, which goes with it. */
 const DEFAULT_PROFILE = 'default';
@@ -93,6 +94,7 @@ export class ProjectsService {
   }
 
   async create(caller: Caller, post: ProjectsPost): Promise<void> {
+    warnOfEmptyEgress(caller, post.config);
     requireName(projectNameError, post.name);
     const config = withInitialFeatures(post.config);
     requireShortLists([config]);
@@ -127,6 +129,7 @@ export class ProjectsService {
       if (rules.length > 0) requireKept(projectContents(tx, name), rules);
       tx.emit(projectEvent(caller, 'project-updated', name));
     });
+    warnOfRemovedEgress(caller, `Project ${quote(name)}`, current.config, change(current).config);
   }
 
   rename(caller: Caller, name: string, newName: string): Operation {

@@ -123,6 +123,7 @@ export interface BackedUpInstance {
   readonly description: string;
   readonly config: ConfigMap;
   readonly devices: DevicesMap;
+  readonly expandedConfig?: ConfigMap;
   readonly expandedDevices: DevicesMap;
   readonly profiles: readonly string[];
   /** RFC 3339. */
@@ -273,7 +274,9 @@ const VOLUME = z.object({
 });
 const POOL = z.object({ name: text, driver: text, description: text, config: textMap });
 const CONFIG = z.object({
-  container: z.object({ ...PARTS, name: text, architecture: text, type: text, ephemeral: truth, last_used_at: time }).nullish(),
+  container: z
+    .object({ ...PARTS, name: text, architecture: text, type: text, ephemeral: truth, expanded_config: textMap, last_used_at: time })
+    .nullish(),
   snapshots: list(z.object({ ...PARTS, name: text, expires_at: time })),
   volume: VOLUME.nullish(),
   volume_snapshots: list(VOLUME),
@@ -324,8 +327,12 @@ function readVolumeConfig({ volume, volume_snapshots }: z.infer<typeof CONFIG>):
   return { volume: volumeParts(volume), snapshots: volume_snapshots.map(volumeParts) };
 }
 
-function instanceParts({ last_used_at, ...container }: NonNullable<z.infer<typeof CONFIG>['container']>): BackedUpInstance {
-  return { ...ownParts(container), lastUsedAt: last_used_at };
+function instanceParts({
+  last_used_at,
+  expanded_config,
+  ...container
+}: NonNullable<z.infer<typeof CONFIG>['container']>): BackedUpInstance {
+  return { ...ownParts(container), expandedConfig: expanded_config, lastUsedAt: last_used_at };
 }
 
 function ownParts<T extends { readonly expanded_devices: DevicesMap; readonly created_at: string | undefined }>(

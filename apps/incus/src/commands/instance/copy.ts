@@ -1,5 +1,6 @@
 import { StatusCode } from '@incus/api/values/envelope.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
+import { EGRESS_KEY } from '@incus/api/instances/egress-config.js';
 import { dataVersionOf, SOURCE_REPLACED } from '@incus/api/instances/generation.js';
 import type { Instance, InstancePut } from '@incus/api/instances/instance.js';
 import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
@@ -14,6 +15,7 @@ import { runOperation } from '../../cli/wait.js';
 import { parseDeviceOverrides } from '../../input/key-values.js';
 import { quoted } from '../../output/go-text.js';
 import { Progress } from '../../output/progress.js';
+import { printErrorLine } from '../../output/stdio.js';
 import { migrate, sameConnection } from '../transfer/migrate.js';
 import { copiedDisks } from './copied-disks.js';
 import { isDependentDisk } from '@incus/api/devices/devices.js';
@@ -257,6 +259,7 @@ async function fromInstance(cli: Cli, copying: Copy): Promise<void> {
   }
   progress.done();
   if (options.refresh && !isOneOperation) await refreshDefinition(cli, copying, put);
+  if (!sameConnection(source, target)) warnOfListLeftBehind(instance, put);
   // With its memory, an instance is started by the server that receives it.
   if (options.move && wasRunning && !options.live) {
     await (
@@ -268,6 +271,12 @@ async function fromInstance(cli: Cli, copying: Copy): Promise<void> {
       })
     ).wait();
   }
+}
+
+/** The other server does not know what the source's profiles have. */
+function warnOfListLeftBehind({ name, expanded_config }: Instance, { config }: InstancePut): void {
+  if (expanded_config?.[EGRESS_KEY] && !config[EGRESS_KEY])
+    printErrorLine(`Warning: The egress list of ${quoted(name)} is not copied. Check with "incus egress" that the copy has one`);
 }
 
 /** On an older or a stock server, a refresh moves only data. Options and devices are brought up to date afterwards. */

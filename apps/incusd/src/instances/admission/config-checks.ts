@@ -68,6 +68,8 @@ export interface Known {
   readonly devices?: DevicesMap;
   /** The devices that the object has now. Their options are not validated again, and their external routes do not count as taken. */
   readonly held?: DevicesMap;
+  /** The instance of a different member that it is a copy of. */
+  readonly source?: { readonly project: string; readonly expandedConfig: ConfigMap };
   /** See {@link DeviceContext.outdated}. */
   readonly outdated?: DevicesMap;
   /** Without it, the paths of disks are not looked at. */

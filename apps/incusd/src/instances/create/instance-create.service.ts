@@ -18,6 +18,7 @@ import { unpackProgressOn } from './unpack-progress.js';
 import { resourcesOf } from '../core/instance-resources.js';
 import { ociImageKeys } from '../oci/image-keys.js';
 import { LIFETIME_KEYS } from '@incus/api/instances/lifetime.js';
+import { warnOfEmptyEgress } from '../core/lifted-egress.js';
 
 /** The command of `native/container/idle.c`. The run's own comes by exec. */
 const IDLE = { 'oci.entrypoint': '/dev/.init idle forever', 'oci.init': 'true' };
@@ -44,6 +45,7 @@ export class InstanceCreateService {
     const image = await this.imageOf(caller, post);
     const plan = await this.planner.plan(caller, post, image);
     const { project, name, profiles } = plan.instance;
+    warnOfEmptyEgress(caller, post.config);
     const releaseName = this.names.reserve(project.name, name);
     return this.operations.begin(caller, {
       description: 'Creating instance',

@@ -38,6 +38,7 @@ import { HostPaths } from '../devices/host-paths.js';
 import { ROUTES_KEY } from '@incus/api/ingress/route-config.js';
 import { reportLostRoutes, routesForArrival } from '../core/own-routes.js';
 import { warnOfSharedRoutes } from '../core/shared-routes.js';
+import { warnOfLiftedEgress } from '../core/lifted-egress.js';
 
 /** The client's choices for an import. Empty: as in the backup. */
 export interface ImportOptions {
@@ -157,6 +158,8 @@ export class ImportPlanner {
     if (paths.isComplete) reportLostRoutes(caller, name, lostRoutes);
     if (paths.isComplete) warnOfSharedRoutes(view, caller, { project: project.name, name, config: instance.config });
     if (paths.isComplete) reportOutdated(caller, name, outdated);
+    const exported = { project: project.name, expandedConfig: { ...container.expandedConfig, ...container.config } };
+    if (paths.isComplete) warnOfLiftedEgress(view, caller, exported, plan.nics);
     return { ...plan, backup, snapshots, volumeRows, dependents };
   }
 

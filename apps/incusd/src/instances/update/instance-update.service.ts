@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { EGRESS_KEY } from '@incus/api/instances/egress-config.js';
 import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import type { InstancePut } from '@incus/api/instances/instance.js';
 import { isTrue } from '@incus/api/values/go-text.js';
@@ -29,6 +30,7 @@ import { demandFollowers, followersOf, followersWarning } from './stack-follower
 import { withOwnRoutes } from '../core/own-routes.js';
 import { warnOfSharedRoutes } from '../core/shared-routes.js';
 import { Deadlines } from '../core/deadlines.js';
+import { warnOfEmptyEgress, warnOfLiftedEgress } from '../core/lifted-egress.js';
 
 /** Changes the configuration of an instance, at the request of a client or after the change of a profile. */
 @Injectable()
@@ -62,14 +64,14 @@ export class InstanceUpdateService {
   ): Promise<void> {
     const { id } = await this.store.read((view) => getInstance(view, caller.project, name));
     const apply = async (): Promise<void> => {
-      const { before, after } = await HostPaths.during((paths) =>
+      const { before, after, given } = await HostPaths.during((paths) =>
         this.store.read((view) => {
           const current = instanceById(view, id);
           const put = withOwnRoutes(view, change(current), current);
           demandReferences(view, caller, current.project, put, current);
           const edited = editedInstance(view, this.checks, current, put, { paths });
           demandFollowers(view, caller, current, edited);
-          return { before: current, after: edited };
+          return { before: current, after: edited, given: put.config };
         }),
       );
       await this.checks.raw(after, { config: before.expandedConfig, devices: before.expandedDevices });
@@ -82,6 +84,8 @@ export class InstanceUpdateService {
       const ofStack = this.store.readNow((view) => followersWarning(view, before, followers));
       if (ofStack !== undefined) caller.warn?.(ofStack);
       this.store.readNow((view) => warnOfSharedRoutes(view, caller, complete, before.config));
+      this.store.readNow((view) => warnOfLiftedEgress(view, caller, before, complete));
+      if (!before.expandedConfig[EGRESS_KEY]) warnOfEmptyEgress(caller, given);
       this.guests.announce(before, complete);
       await this.live.reattach(before, complete);
       await this.live.confirm(before, complete);

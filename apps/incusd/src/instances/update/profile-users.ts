@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
+import { quote } from '@incus/api/values/go-text.js';
 import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import type { ProfilePut } from '@incus/api/projects/profile.js';
@@ -24,6 +25,7 @@ import { DiskSizes } from '../guest/disk-sizes.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
 import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { HostPaths } from '../devices/host-paths.js';
+import { warnOfRemovedEgress } from '../core/lifted-egress.js';
 
 /** Whether the root disk would move to a different pool, or disappear. Several root disks are refused elsewhere. */
 function isElsewhere(before: DevicesMap, after: DevicesMap): boolean {
@@ -89,6 +91,7 @@ export class InstanceProfileUsers implements ProfileUsers {
       }
     }
     await commit();
+    warnOfRemovedEgress(caller, `Profile ${quote(profile.name)}`, profile.config, put.config);
     const former = { project: profile.project, name: profile.name, config: profile.config, devices: profile.devices };
     const failures = await this.rollout.apply(caller, former, users);
     // The profile is saved. A change that failed on a running instance takes effect at its next start.

@@ -32,6 +32,7 @@ import type { Tables } from '@incus/db/store/rehearsal.js';
 import { HostPaths } from '../../instances/devices/host-paths.js';
 import { instanceUrls, OWNERS_SLICE } from '../../core/instance-urls.js';
 import { inTurns } from '../../core/sliced-read.js';
+import { warnOfEmptyEgress } from '../../instances/core/lifted-egress.js';
 
 /** Each of them loses to somebody who succeeded. */
 const ATTEMPTS_MAX = 100;
@@ -83,6 +84,7 @@ export class ProfilesService {
     this.store.readNow((view) => demandReferences(view, caller, caller.project, post));
     await HostPaths.during((paths) => this.checks.profile(post, caller.project, { paths }));
     await this.checks.raw(post);
+    warnOfEmptyEgress(caller, post.config);
     return this.store.transaction(async (tx) => {
       const project = getProject(tx, home(tx, caller));
       await insertProfile(tx, project, post.name, post);

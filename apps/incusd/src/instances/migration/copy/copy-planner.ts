@@ -31,6 +31,7 @@ import { HostPaths } from '../../devices/host-paths.js';
 import { rescueNics } from './rescue-nics.js';
 import { routesForCopy } from '../../core/own-routes.js';
 import { warnOfSharedRoutes } from '../../core/shared-routes.js';
+import { warnOfLiftedEgress } from '../../core/lifted-egress.js';
 
 export interface CopyPlan extends NewInstancePlan {
   readonly source: CopySource;
@@ -121,6 +122,7 @@ export class CopyPlanner {
     const { config } = getStorageVolume(view, this.specs.volumeOf(source.instance));
     requireVolumeOptions(view, { project: project.name, pool: volume.pool, config });
     if (paths.isComplete) reportOutdated(caller, name, outdated);
+    if (paths.isComplete) warnOfLiftedEgress(view, caller, source.instance, plan.nics);
     return { ...plan, source, profiles };
   }
 }

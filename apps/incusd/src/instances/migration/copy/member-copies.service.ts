@@ -64,7 +64,11 @@ export class MemberCopies {
     const begun = await this.peers.ask<OperationRecord>(node, { method: 'POST', path, body, headers, timeoutMs: ANSWER_MS }, reader);
     const secrets = begun.metadata as Record<string, string> | null;
     if (secrets === null) throw new Fault('internal', 'The source returned no websocket secrets');
-    const known = { config: { ...instance.expandedConfig, ...from.config }, devices: { ...instance.expandedDevices, ...from.devices } };
+    const known = {
+      source: instance,
+      config: { ...instance.expandedConfig, ...from.config },
+      devices: { ...instance.expandedDevices, ...from.devices },
+    };
     const requested = {
       config: routesForCopy({ ...copiedConfig(from.config), ...post.config }, from.config).config,
       devices: { ...from.devices, ...post.devices, ...rescueNics(found, post) },

@@ -33,6 +33,7 @@ export class InstanceRelocator {
     signal: AbortSignal,
   ): Promise<PlannedMove> {
     const planned = await this.planner.plan(instance, target, options);
+    this.planner.warnOfPolicy(caller, planned);
     if (caller !== undefined) this.store.readNow((view) => demandDependentMoves(view, caller, planned.plan.dependents));
     requireMovableDependents(instance, planned.route === 'local' && !planned.isLive);
     if (planned.route === 'local') {

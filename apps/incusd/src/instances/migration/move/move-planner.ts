@@ -15,6 +15,7 @@ import type { Caller } from '../../../core/access/caller.js';
 import type { Change, ChangeDetails } from '../../../core/changes/participant.js';
 import { refuseDependentDisks } from '../../../storage/core/dependent-rules.js';
 import { HostPaths } from '../../devices/host-paths.js';
+import { warnOfLiftedEgress } from '../../core/lifted-egress.js';
 
 export interface MoveOptions extends Changes {
   /** What happens to a running instance: it is refused (the default); stopped, moved and started again; or migrated live. */
@@ -87,6 +88,11 @@ export class MovePlanner {
     if (isLive && !isLocal) await this.cpus.requireFit(instance, target);
     const route = isLocal ? 'local' : isShared && !isLive ? 'rows-only' : 'transfer';
     return { instance, plan, move, target, route, isLive, isShared, unwanted, onProgress: options.onProgress ?? (() => undefined) };
+  }
+
+  /** A different project or different profiles may lack the instance's egress list. */
+  warnOfPolicy(caller: Caller | undefined, { instance, plan }: PlannedMove): void {
+    this.store.readNow((view) => warnOfLiftedEgress(view, caller, instance, plan.after));
   }
 
   /** @throws Fault if the instance cannot be what the move makes of it */

@@ -13,6 +13,7 @@ import { MoveChecks } from './move-checks.js';
 import { type MoveOptions, MovePlanner, moveOf, requireMovableDependents } from './move-planner.js';
 import { Deadlines } from '../../core/deadlines.js';
 import { lifetimeOf } from '@incus/api/instances/lifetime.js';
+import { liftsEgress } from '../../core/lifted-egress.js';
 
 /** Says what a move would do, by the checks and the planner of the move itself. */
 @Injectable()
@@ -35,17 +36,19 @@ export class MovePreviews {
     const target = await this.checks.member(member);
     const carried = await this.carried(id, target, options);
     const instance = await this.checks.checkLocked(id, target, options);
-    const { to, dependents } = await this.planner.validate(instance, target, { ...options, withVolumes: carried !== undefined });
+    const { to, dependents, after } = await this.planner.validate(instance, target, { ...options, withVolumes: carried !== undefined });
     this.store.readNow((view) => demandDependentMoves(view, caller, dependents));
     const isRestarted = this.runtime.isRunning(id) && options.whileRunning !== 'live';
     if (carried === undefined) requireMovableDependents(instance, target.id === instance.nodeId && !this.runtime.isRunning(id));
     const onMember = target.id === instance.nodeId ? '' : ` on member "${target.name}"`;
     const lifetime = lifetimeOf(this.store.readNow((view) => this.deadlines.afterMove(view, instance, to.project)));
+    const isLifted = this.store.readNow((view) => liftsEgress(view, instance, after));
     return withRestart(instance, isRestarted, [
       effect('move', 'instance', instance.name, `to "${to.name}" in project "${to.project}" and pool "${to.pool}"${onMember}`),
       ...(carried ?? []).map((volume) => effect('move', 'volume', shownVolume(volume), 'with its snapshots')),
       ...dependents.map((one) => effect('move', 'volume', shownVolume(one.from), `to ${shownVolume(one.to)}, with its snapshots`)),
       ...this.changes.effectsOf(moveOf(caller, instance, { ...to, nodeId: target.id }, options.instanceOnly !== true)),
+      ...(isLifted ? [effect('replace', 'instance', to.name, 'it loses its egress list, and can reach every site')] : []),
       ...(lifetime ? [effect('stop', 'instance', to.name, `at ${lifetime.deadline}, by lifetime.max of the project`)] : []),
     ]);
   }

@@ -25,6 +25,7 @@ import { reportOutdated } from '../../devices/device-rules.js';
 import { HostPaths } from '../../devices/host-paths.js';
 import { refreshMark, reportLostRoutes, type RoutedConfig, routesForArrival, routesForCopy } from '../../core/own-routes.js';
 import { warnOfSharedRoutes } from '../../core/shared-routes.js';
+import { warnOfEmptyEgress, warnOfLiftedEgress } from '../../core/lifted-egress.js';
 
 /** Plans a new instance that arrives by migration. */
 @Injectable()
@@ -64,6 +65,9 @@ export class SinkPlanner {
       if (paths.isComplete) reportLostRoutes(caller, name, lostRoutes);
       if (paths.isComplete) warnOfSharedRoutes(view, caller, { project: caller.project, name, config: own.config });
       if (paths.isComplete) reportOutdated(caller, name, outdated);
+      const arriving = { project: project.name, name, expandedConfig: draft.expanded.config };
+      if (paths.isComplete && known.source !== undefined) warnOfLiftedEgress(view, caller, known.source, arriving);
+      else if (paths.isComplete) warnOfEmptyEgress(caller, post.config);
       return this.planner.plan(view, draft, arrivingConfig(own.config, post), own.config['volatile.uuid'] || randomUUID());
     };
     const plan = await HostPaths.during((paths) => this.store.read((view) => planIn(view, paths)));
