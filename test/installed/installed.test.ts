@@ -207,12 +207,12 @@ describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('
   });
 
   test('a removal with a stopped daemon ends the proxies, and leaves running instances their fence and DHCP', async () => {
-    const proxies = (): string => processes('haproxy .*/var/lib/incus|sidecar egress');
+    const proxies = (): string => processes('haproxy .*/var/lib/incus|incusd-resolver');
     system.install(['haproxy']);
     incus('config', 'set', 'ingress.address=127.0.0.1');
     incus('config', 'set', 'web', 'egress.allow=example.test');
     await until(
-      () => ['ingress.proxy', 'egress.member', 'sidecar egress'].every((name) => proxies().includes(name)),
+      () => ['ingress.proxy', 'egress.member', 'incusd-resolver'].every((name) => proxies().includes(name)),
       20_000,
       'the proxies',
     );

@@ -44,7 +44,8 @@ test('an upgrade replaces the helpers for which that interrupts nothing, and hea
   const outliving = PRESENT.filter((kind) => HELPER_KINDS[kind].owner !== 'daemon');
   const before = new Map(outliving.map((kind) => [kind, site.processesOf(kind)]));
   const ours = outliving.filter((kind) => HELPER_KINDS[kind].command.startsWith(SIDECAR));
-  const replaced = ours.filter((kind) => HELPER_KINDS[kind].restart === 'always');
+  // The resolver of release 0.4.0 has no connections to lose.
+  const replaced = outliving.filter((kind) => kind === 'resolver' || (ours.includes(kind) && HELPER_KINDS[kind].restart === 'always'));
   const times = (): unknown => (JSON.parse(site.incus('query /1.0/instances/app/x-output?times=true')) as InstanceOutput).times;
   const timesBefore = times();
   const { sent, failures } = await new RouteClient(INGRESS_ADDRESS).underLoad('app.lan', async () => {

@@ -45,6 +45,13 @@ test("a guest answers neighbours on other members, and reaches neither them nor 
   expect(stateOf('box').dropped_packets).toBeGreaterThan(0);
 });
 
+test('a guest reaches an instance of a different member that its list names', () => {
+  ok('config set box egress.allow=good.test,host1.test,@free:80');
+  expect(get('box', 'free/hostname')).toBe('free');
+  ok('config set box egress.allow=good.test,host1.test');
+  expect(get('box', 'free/hostname')).toBe('');
+});
+
 test('a route serves the guest from each member', async () => {
   ok('config set ingress.address=0.0.0.0');
   try {

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { type EgressGuest, GATEWAY_PORTS } from '@incus/drivers/network/config/egress-spec.js';
 import { GatewayProxy } from '@incus/drivers/network/egress/gateway-proxy.js';
+import { gatewayState } from '@incus/drivers/network/egress/gateway-state.js';
 import { until } from '../fixtures/until.js';
 
 /** The gateway's HAProxy alone, with loopback addresses as its guests. */
@@ -42,12 +43,14 @@ afterAll(async () => {
 
 test('one project gets half of the connections, and a different one is still answered', async () => {
   const [greedy, other] = [Array.from({ length: 20 }, (_, at) => guestOf(at + 1, 1)), guestOf(99, 2)];
-  await proxy.apply([...greedy, other], { nameservers: ['127.0.0.1'], ownSubnets: [], internal: [], ceilings: new Map() });
+  const settings = { nameservers: ['127.0.0.1'], ownSubnets: [], internal: [], ceilings: new Map(), instances: new Map() };
+  await proxy.apply(gatewayState([...greedy, other], settings));
   for (const guest of greedy) await Promise.all(Array.from({ length: 250 }, () => open(guest)));
   const held = (): number => sockets.filter(({ destroyed }) => !destroyed).length;
   await until(() => held() <= 4_096, 2_000, 'the refusals');
   const socket = await open(other);
-  socket.write('GET / HTTP/1.1\r\nHost: other.test\r\n\r\n');
+  // HAProxy refuses a request without a host by itself.
+  socket.write('GET / HTTP/1.0\r\n\r\n');
   expect(String(await once(socket, 'data'))).toContain('403');
   expect(held()).toBeGreaterThan(4_000);
 }, 60_000);

@@ -28,7 +28,7 @@ const sh = (name: string, script: string): string =>
   spawnSync('env', internet.asClient(pidOf(name), script), { encoding: 'utf8' }).stdout.trim();
 const get = (name: string, words: string): string => sh(name, `curl -qfs -m 3 ${words}`);
 const addressOf = (name: string): string => /inet ([\d.]+)/.exec(sh(name, 'ip -4 address show dev eth0'))?.[1] ?? '';
-const standIn = (): string => sh('box', 'getent ahostsv4 good.test').split(' ')[0] ?? '';
+const goodAddress = (): string => sh('box', 'getent ahostsv4 good.test').split(' ')[0] ?? '';
 const stateOf = (name: string): InstanceEgress => JSON.parse(ok(`egress ${name} --format json`)) as InstanceEgress;
 const refusalsOf = (name: string): string[] =>
   stateOf(name).refused.map((one) => `${one.destination} ${refusedService(one)} ${one.reason}`);
@@ -88,7 +88,7 @@ test('allowed names work by HTTP, HTTPS and on a port where the server speaks fi
 
 test('other names and ports are refused and listed, and their lookups stay on the host', () => {
   const attempts = ['sub.good.test', 'wild.test', 'notwild.test', 'good.test:81', `-H 'Host: other.test' good.test`];
-  for (const words of [...attempts, `--resolve other.test:443:${standIn()} https://other.test`, `-k https://${standIn()}`])
+  for (const words of [...attempts, `--resolve other.test:443:${goodAddress()} https://other.test`, `-k https://${goodAddress()}`])
     expect(get('box', words)).toBe('');
   expect(get('box', `good.test --next -fs -H 'Host: second.test' good.test`)).toBe('good.test');
   expect(get('box', `-H 'Host: <b>x.wild.test' good.test`)).toBe('');
@@ -137,7 +137,7 @@ test('a name with a private address needs the administrator, and a link-local on
 });
 
 test('a new address of the host or of a network counts as private within seconds', async () => {
-  const isPrivate = (subnet: string): boolean => readFileSync(gatewayPath('proxy/private.map'), 'utf8').includes(`${subnet} `);
+  const isPrivate = (subnet: string): boolean => readFileSync(gatewayPath('resolver/state.json'), 'utf8').includes(`"${subnet}"`);
   const changes = [
     ['192.0.2.7/32', () => onHost('ip address add 192.0.2.7/32 dev lo'), () => onHost('ip address del 192.0.2.7/32 dev lo')],
     ['192.0.2.8/32', () => ok('network forward create egr0 192.0.2.8'), () => ok('network forward delete egr0 192.0.2.8')],
@@ -198,7 +198,9 @@ test('the DHCP server answers the guest, and carries no data to a neighbour', ()
 });
 
 test('the list follows the port and not the source address', () => {
-  const [address, gateway] = [addressOf('box'), standIn()];
+  const address = addressOf('box');
+  // A private name gets a stand-in address, at which only the gateway answers.
+  const [gateway] = sh('box', 'getent ahostsv4 carrier.test').split(' ');
   const from = (name: string, source: string, words: string): string =>
     sh(name, `ip address add ${source}/32 dev eth0; curl -qfs -m 1 --interface ${source} ${words}; ip address del ${source}/32 dev eth0`);
   onHost('ip neighbour flush dev egr0');
@@ -230,14 +232,14 @@ test("a project's list ends the connections of running instances, and narrows th
 });
 
 test('a guest at its limits takes nothing from the others', async () => {
-  const hold = `let left = 300; for (let n = 0; n < 300; n++) net.connect(80, "${standIn()}", () => --left || console.log("open"))`;
+  const hold = `let left = 300; for (let n = 0; n < 300; n++) net.connect(80, "${goodAddress()}", () => --left || console.log("open"))`;
   await background(pidOf('box'), `node -e '${hold}.on("error", Boolean)'`);
   expect(get('box', 'https://good.test')).toBe('');
   expect(refusalsOf('box')).toContain('good.test 443/tcp limit');
   sh('box', 'getent ahostsv4 $(seq -f n%g.test 300)');
-  expect(stateOf('box').refused.filter(({ reason }) => reason !== 'address')).toHaveLength(200);
+  expect(stateOf('box').refused.filter(({ protocol }) => protocol === 'dns')).toHaveLength(200);
   expect(get('free', 'https://good.test')).toBe('good.test');
-  expect(refusalsOf('free')).toEqual([`${INTERNET_ADDRESS} 22/tcp address`]);
+  expect(refusalsOf('free')).toEqual(['good.test 22/tcp not-allowed']);
 });
 
 test('two guests with lists cannot call each other at once', () => {

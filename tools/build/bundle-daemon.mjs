@@ -63,6 +63,8 @@ const ENTRIES = {
   [`${dist}/protection/healing/deputy/main.js`]: `${dist}/incusd-deputy.cjs`,
   // The process that parses the files of other hypervisors.
   'libs/drivers/dist/image/parsers/main.js': `${dist}/incusd-parsers.cjs`,
+  // The process that resolves and dials what egress lists allow.
+  'libs/drivers/dist/network/egress/resolver/main.js': `${dist}/incusd-resolver.cjs`,
   // Beside the daemon, whose threads and native add-ons it uses.
   'apps/lxd-to-incus/dist/main.js': `${dist}/lxd-to-incus.cjs`,
 };

@@ -67,6 +67,7 @@ const BUNDLES = [
       'incusd-s3.cjs',
       'incusd-deputy.cjs',
       'incusd-parsers.cjs',
+      'incusd-resolver.cjs',
       'lxd-to-incus.cjs',
     ].map((name) => `apps/incusd/dist/${name}`),
   },

@@ -132,7 +132,8 @@ export const RULES = [
       path: '^(apps/incusd|libs/drivers)/',
       pathNot: [
         '/src/(launcher|image/parsers/main|protection/healing/deputy/main|host/libc)[.]ts$',
-        '^libs/drivers/src/host/lanes/',
+        // The lanes, and a process of its own that touches no pool.
+        '^libs/drivers/src/(host/lanes|network/egress/resolver)/',
         '[.]test[.]ts$',
       ],
     },

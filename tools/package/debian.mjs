@@ -161,6 +161,7 @@ const PACKAGES = {
         'incusd-s3.cjs',
         'incusd-deputy.cjs',
         'incusd-parsers.cjs',
+        'incusd-resolver.cjs',
         'lxd-to-incus.cjs',
       ])
         stage.add(`apps/incusd/dist/${name}`, `${HOME}/apps/incusd/dist/${name}`);

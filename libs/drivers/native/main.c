@@ -33,7 +33,6 @@ static const struct {
 	{ "deep-unpack", command_deep_unpack },
 	{ "dhcp", command_dhcp },
 	{ "echo", command_echo },
-	{ "egress", command_egress },
 	{ "enclose", command_enclose },
 	{ "ethtool", command_ethtool },
 	{ "exec", command_exec },

@@ -30,7 +30,6 @@ int command_deep_probe(int argc, char **argv);
 int command_deep_unpack(int argc, char **argv);
 int command_dhcp(int argc, char **argv);
 int command_echo(int argc, char **argv);
-int command_egress(int argc, char **argv);
 int command_enclose(int argc, char **argv);
 int command_exec(int argc, char **argv);
 int command_condemn(int argc, char **argv);

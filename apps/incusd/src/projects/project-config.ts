@@ -23,7 +23,7 @@ import { PROJECT_REFERENCES } from '@incus/api/projects/project-references.js';
 import { badValue, unknownKey } from '@incus/api/values/key-remedies.js';
 import { domainsError, GRANTS_KEY } from '@incus/api/ingress/domains.js';
 import { lifetimeError, lifetimeMs } from '@incus/api/instances/lifetime.js';
-import { EGRESS_KEY, egressListError } from '@incus/api/instances/egress-config.js';
+import { EGRESS_KEY, egressCeilingError } from '@incus/api/instances/egress-config.js';
 import { KEPT_READY_KEY, keptReadyError } from '@incus/api/instances/instance-run.js';
 
 interface FeatureRules {
@@ -102,7 +102,7 @@ const RESTRICTIONS: Readonly<Record<string, Check>> = {
 
 export const PROJECT_CONFIG_CHECKS: Readonly<Record<string, Check>> = {
   'backups.compression_algorithm': isCompression,
-  [EGRESS_KEY]: egressListError,
+  [EGRESS_KEY]: egressCeilingError,
   'images.auto_update_cached': optional(isBool),
   'images.auto_update_interval': optional(isInt64),
   'images.compression_algorithm': isCompression,

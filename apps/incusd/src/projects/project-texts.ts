@@ -17,7 +17,7 @@ export const PROJECT_TEXTS: KeyTexts = {
   'images.remote_cache_expiry': ['Days after which an unused downloaded image is deleted.', 'that of the server'],
 
   'egress.allow': [
-    'The only [names that its instances may connect to](../networks/egress.md#projects), or `none`. Their own lists can only narrow it.',
+    'The only [names, addresses and `@instances` that its instances may connect to](../networks/egress.md#projects), or `none`. Their own lists can only narrow it.',
     'no limit',
   ],
   'features.images': own('images', '`true`'),

@@ -9,6 +9,10 @@ export const EGRESS_REASONS = {
   acl: 'Closed by the network or an ACL',
   limit: 'Too many connections',
   address: 'Direct address',
+  'dns-failed': 'The DNS servers failed or did not answer',
+  'server-refused': 'The server refused the connection',
+  unreachable: 'The server did not answer',
+  'no-instance': 'No such instance on this network',
 } as const;
 
 export type EgressReason = keyof typeof EGRESS_REASONS;

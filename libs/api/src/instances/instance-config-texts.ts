@@ -71,7 +71,7 @@ export const INSTANCE_CONFIG_TEXTS = {
   ...INSTANCE_BACKUP_TEXTS,
   ...HEALTH_CHECK_TEXTS,
   'egress.allow': [
-    'The only [names that it may connect to](../networks/egress.md), as `NAME[:PORT]` separated by commas, or `none`.',
+    'The only [names, addresses and `@instances` that it may connect to](../networks/egress.md), each with an optional `:PORT`, separated by commas, or `none`.',
     'no limit',
   ],
   'ingress.routes': ['Its [routes](../networks/routes.md), as `HOST[/PATH][:PORT]` separated by commas. A profile cannot have them.'],

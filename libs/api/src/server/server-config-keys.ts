@@ -11,7 +11,7 @@ import { domainsError } from '../ingress/domains.js';
 import { optionOfKey, routesError } from '../ingress/route-config.js';
 import { ROUTE_OPTIONS, type RouteOptionName } from '../ingress/route-options.js';
 import { ingressAddressError, trustedProxiesError } from '../ingress/settings.js';
-import { egressListError } from '../instances/egress-config.js';
+import { internalNamesError } from '../instances/egress-config.js';
 
 export interface ServerConfigKey {
   readonly type: 'string' | 'bool' | 'int';
@@ -215,7 +215,7 @@ const KEYS = {
   'core.syslog_socket': local({ type: 'bool', check: optional(isBool) }),
   'core.trust_ca_certificates': global({ type: 'bool', default: 'false' }),
 
-  'egress.internal_names': global({ check: egressListError }),
+  'egress.internal_names': global({ check: internalNamesError }),
   'egress.nameservers': global({ check: optional(listOf(isIp)) }),
 
   'images.auto_update_cached': global({ type: 'bool', default: 'true' }),

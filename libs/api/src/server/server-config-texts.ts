@@ -111,8 +111,8 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'core.trust_ca_certificates': 'Trusts every client whose certificate was signed by the CA in `server.ca`.',
 
   'egress.internal_names':
-    'Names on [egress lists](../networks/egress.md#internal-servers) that may resolve to private addresses, as `NAME[:PORT]` separated by commas.',
-  'egress.nameservers': "DNS servers that resolve the names on egress lists instead of the host's, separated by commas.",
+    'Names on [egress lists](../networks/egress.md#internal-servers) that may resolve to private addresses, and private addresses or subnets that lists may have, each with an optional `:PORT`, separated by commas.',
+  'egress.nameservers': "DNS servers that resolve the names on egress lists instead of the network's and the host's, separated by commas.",
 
   'images.auto_update_cached': 'Updates images that were downloaded for an instance.',
   'images.auto_update_interval': 'Hours between two checks for newer versions of images; `0` turns them off.',

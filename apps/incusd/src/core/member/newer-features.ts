@@ -6,6 +6,7 @@ import { isCpuTopology } from '@incus/api/values/cpu-topology.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { FIRST_VM_HARDWARE, VM_HARDWARE_KEY } from '@incus/api/instances/vm-hardware.js';
 import { STOCK_VOLATILE_KEYS } from '@incus/api/instances/instance-config-keys.js';
+import { EGRESS_KEY, egressKindOf, parseEgressList } from '@incus/api/instances/egress-config.js';
 import { OCI_NETWORK_RULES } from '@incus/api/instances/oci-network.js';
 import { OCI_PROCESS_RULES } from '@incus/api/instances/oci-process.js';
 import { EXIT_STATUS_KEY, RESTART_POLICY_KEY } from '@incus/api/instances/restart-policy.js';
@@ -145,6 +146,12 @@ const syslogValues: Uses = ({ config }) =>
 const defaultRoute: Uses = ({ config }) =>
   parseRoutes(config[ROUTES_KEY]).some(({ host }) => host === DEFAULT_HOST) ? [`the route "${DEFAULT_HOST}"`] : [];
 
+/** Release 0.4.0 ignores these entries, and refuses every change of an object that has one. */
+const egressBeyondNames: Uses = ({ config }) =>
+  [EGRESS_KEY, 'egress.internal_names']
+    .filter((name) => parseEgressList(config[name]).some((rule) => egressKindOf(rule.name) !== 'name'))
+    .map((name) => `an address or an instance in ${name}`);
+
 /** Keys, values and device options. Cluster members are not checked against them. */
 export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] = [
   // With it, members also send and need the forwarded headers for the caller's certificate and claims.
@@ -169,6 +176,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('notifications.always_resolved'), 26],
   [keysBelow(`${ROUTES_KEY}.`), 26],
   [defaultRoute, 26],
+  [egressBeyondNames, 26],
   ...['private_visitors', 'proxy_protocol', 'public_', 'trusted_proxies'].map((name) => [keysBelow(`ingress.${name}`), 26] as const),
   [keysBelow('apply.'), 25],
   [keysBelow('egress.'), 25],

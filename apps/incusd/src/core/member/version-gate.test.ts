@@ -51,6 +51,12 @@ test.each([
   expect(() => gate(18, 18).requireSettings({}, { ...before, [key]: known })).not.toThrow();
 });
 
+test.each(['192.0.2.0/24', '@db:5432'])('the egress entry %s is gated, and a name is not', (entry) => {
+  const allow = (list: string) => () => gate(25, 25).requireSettings({ 'egress.allow': 'a.test' }, { 'egress.allow': list });
+  expect(allow(`a.test,${entry}`)).toThrow('Cannot set an address or an instance in egress.allow');
+  expect(allow('a.test,b.test')).not.toThrow();
+});
+
 test.each(['attached', 'wwn'])('%s is gated for each disk that gets it, but not for a NIC', (option) => {
   const add = (type: string, applied: number) => () => {
     const before = { one: { type, [option]: 'a' } };

@@ -90,7 +90,9 @@ export class EgressReconciler implements AclEnforcer {
     return failure === undefined ? '' : notApplied(failure.reason);
   }
 
-  private hear({ revision, changes }: Commit): void {
+  private hear(commit: Commit): void {
+    const { revision, changes } = commit;
+    this.gateway.followInstances(commit);
     const isOfKey = ({ before, after }: Change): boolean => String((after ?? before)?.['key']).startsWith('egress.');
     const isHere = ({ before, after }: Change): boolean => {
       const id = (after ?? before)?.['instance_id'];

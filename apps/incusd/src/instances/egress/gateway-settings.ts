@@ -7,10 +7,12 @@ import { serverConfigNow } from '@incus/db/repositories/server/server-config.rep
 import type { Store } from '@incus/db/store/store.js';
 import { ownIpv4Addresses } from '@incus/drivers/host/network/host-addresses.js';
 import { formatCidr, networkOf, parseSubnet } from '@incus/drivers/network/addresses/ip-address.js';
-import type { GatewaySettings } from '@incus/drivers/network/egress/gateway-config.js';
+import type { EgressGuest } from '@incus/drivers/network/config/egress-spec.js';
+import type { GatewaySettings } from '@incus/drivers/network/egress/gateway-state.js';
 import type { Log } from '../../core/log.js';
 import { aligned, Loop } from '../../core/loop.js';
 import type { Peers } from '../../core/member/peers.js';
+import { NamedInstances } from './named-instances.js';
 
 /** A change in one of them can change the settings. */
 export const SETTINGS_TABLES = ['config', 'nodes', 'projects_config', 'networks_config', 'networks_forwards', 'networks_load_balancers'];
@@ -18,6 +20,7 @@ const ADDRESSES_MS = 60_000;
 
 /** Gathers the settings of the egress gateway from the database, this host and the other members. */
 export class GatewaySettingsSource {
+  readonly namedInstances = new NamedInstances();
   /** Members do not announce their addresses. */
   private readonly rounds = new Loop(
     () => this.askMembers(),
@@ -34,7 +37,7 @@ export class GatewaySettingsSource {
     private readonly afterRound: () => Promise<void>,
   ) {}
 
-  read(): GatewaySettings {
+  read(guests: readonly EgressGuest[]): GatewaySettings {
     const config = serverConfigNow(this.store);
     const own = this.store.readNow((view) => [
       ...ownIpv4Addresses(),
@@ -48,6 +51,7 @@ export class GatewaySettingsSource {
       ownSubnets: [...new Set(subnets.map(networkOf).map(formatCidr))].sort(),
       internal: parseEgressList(config['egress.internal_names']),
       ceilings: new Map(this.store.readNow(projectEgressLists).map(({ projectId, list }) => [projectId, parseEgressList(list)])),
+      instances: this.store.readNow((view) => this.namedInstances.read(view, guests)),
     };
   }
 

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { publicMessageOf } from '@incus/base/fault.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Commit, Store } from '@incus/db/store/store.js';
 import { ClosedPorts } from '@incus/drivers/network/egress/closed-ports.js';
 import { type EgressGateway, egressGatewayOf } from '@incus/drivers/network/egress/egress-gateway.js';
 import { Settings } from '../../core/config/settings.js';
@@ -37,7 +37,7 @@ export class OwnGateway {
     this.closedPorts = new ClosedPorts(settings.paths.run);
     this.source = new GatewaySettingsSource(store, peers, log, () => this.apply());
     this.driver = egressGatewayOf(settings.paths.run);
-    this.driver.settings = () => this.source.read();
+    this.driver.settings = (guests) => this.source.read(guests);
     this.driver.repairSoon = () => this.passes.after(PAUSE_MS);
   }
 
@@ -45,6 +45,11 @@ export class OwnGateway {
   get problem(): string {
     const { failure } = this.driver;
     return failure === undefined ? '' : `The egress gateway is down, so allowed names are refused too: ${publicMessageOf(failure)}`;
+  }
+
+  /** Applies at once a change of an instance that a list names. */
+  followInstances(commit: Commit): void {
+    if (this.source.namedInstances.isChangedBy(commit)) void this.passes.now();
   }
 
   apply(): Promise<void> {

@@ -1,4 +1,4 @@
-import { effectiveEgress } from '@incus/api/instances/egress-config.js';
+import { effectiveEgress, egressKindOf } from '@incus/api/instances/egress-config.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isFalse, quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
@@ -31,9 +31,13 @@ export function nicEgress(
   if (network === undefined) throw invalid(`Network ${quote(nic['network'] ?? nic['parent'] ?? '')} not found`, coded('missing network'));
   const policyOf = (owner: string, config: ConfigMap): AclPolicy[] =>
     config['security.acls'] ? [aclPolicy('', inlinedAcls(view, owner, config['security.acls']), config)] : [];
-  const policies = [...policyOf(network.project, network.config), ...policyOf(effectiveProject(view, project, 'networks'), nic)];
+  const ofNic = policyOf(effectiveProject(view, project, 'networks'), nic);
+  const policies = [...policyOf(network.project, network.config), ...ofNic];
   const reachableAt = (port: number): string[] =>
     address === undefined || isFalse(network.config['ipv4.routing']) ? [] : reachableSubnets(policies, address, port);
+  const onLink = allow
+    .filter(({ name }) => egressKindOf(name) === 'instance')
+    .map(({ port }) => [port, address === undefined ? [] : reachableSubnets(ofNic, address, port)] as const);
   const bridge = hostNameOf(network);
   return {
     projectId,
@@ -43,5 +47,6 @@ export function nicEgress(
     subnet: network.config['ipv4.address'] ?? '',
     allow,
     reachable: Object.fromEntries([...new Set(allow.map(({ port }) => port))].map((port) => [port, reachableAt(port)])),
+    ...(onLink.length > 0 && { reachableOnLink: Object.fromEntries(onLink) }),
   };
 }

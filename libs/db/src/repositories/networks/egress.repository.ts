@@ -56,3 +56,6 @@ export const networkAddresses = (view: View): string[] =>
        UNION SELECT listen_address FROM networks_forwards UNION SELECT listen_address FROM networks_load_balancers`,
     )
     .flatMap(({ value }) => listItems(value));
+
+export const projectNameOf = (view: View, id: number): string | undefined =>
+  view.get<{ readonly name: string }>('SELECT name FROM projects WHERE id = ?', id)?.name;

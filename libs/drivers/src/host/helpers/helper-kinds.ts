@@ -25,7 +25,7 @@ export const HELPER_KINDS = {
   s3: { command: 'node incusd-s3.cjs', owner: 'daemon', serves: 'the S3 server', restart: 'on exit', sandbox: 'own namespaces' },
   ingress: { command: 'haproxy', owner: 'member', serves: 'routes', restart: 'always', sandbox: 'own user, chroot' },
   egress: { command: 'haproxy', owner: 'member', serves: 'egress by name', restart: 'always', sandbox: 'own user, chroot' },
-  resolver: { command: `${SIDECAR} egress`, owner: 'member', serves: 'DNS for egress', restart: 'always', sandbox: 'own user, chroot' },
+  resolver: { command: 'node incusd-resolver.cjs', owner: 'member', serves: 'egress lists', restart: 'on exit', sandbox: 'own user' },
   wireguard: { command: 'wireguard-go', owner: 'member', serves: 'encrypted tunnels', restart: 'on exit', sandbox: 'none' },
   dnsmasq: { command: 'dnsmasq', owner: 'network', serves: 'DHCP and DNS', restart: 'always', sandbox: 'own user' },
   dhcp: { command: `${SIDECAR} dhcp`, owner: 'container', serves: 'DHCP and DNS', restart: 'always', sandbox: 'namespaces of the guest' },

@@ -1,6 +1,6 @@
 import type { EgressRule } from '@incus/api/instances/egress-config.js';
 
-/** The allow list of one NIC (decision 116). */
+/** The allow list of one NIC (decisions 116 and 143). */
 export interface NicEgress {
   readonly projectId: number;
   /** Its only source address. Without one, it can send nothing but DHCP requests. */
@@ -12,6 +12,8 @@ export interface NicEgress {
   readonly allow: readonly EgressRule[];
   /** For each port of `allow`: the IPv4 subnets that its network and its ACLs let it reach. */
   readonly reachable: Readonly<Record<number, readonly string[]>>;
+  /** The same for the instances that `allow` names, which only the NIC's own ACLs restrict. Absent if it names none. */
+  readonly reachableOnLink?: Readonly<Record<number, readonly string[]>>;
 }
 
 export interface EgressNic extends NicEgress {
@@ -29,8 +31,14 @@ export interface EgressGuest extends EgressNic {
 /** Above the kernel's range for outgoing connections. */
 export const GATEWAY_PORTS = { dns: 61_053, log: 61_054, http: 61_080, tcp: 61_081 } as const;
 
-/** Guests get these addresses for allowed names. The range is reserved for benchmarks (RFC 2544). */
+/** Guests get these addresses where the real one would not lead to the gateway. The range is reserved for benchmarks (RFC 2544). */
 export const STAND_INS = '198.18.0.0/15';
+
+/** No list opens these: this host, link-local, multicast and reserved addresses. */
+export const NEVER_REACHED = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '224.0.0.0/3'];
+
+/** The host's own address on the NIC's network. */
+export const routerOf = ({ subnet }: Pick<NicEgress, 'subnet'>): string => subnet.replace(/\/.*/, '');
 
 /** This bit of a packet's mark says that it came through the port of a NIC with a list, and that its source is true. */
 export const EGRESS_MARK = 0x1000;

@@ -11,9 +11,9 @@ import type { EgressGuest, EgressNic } from '../config/egress-spec.js';
 import { ownRules } from '../firewall/own-rules.js';
 import { clearEgressRules, egressRuleset, refusedAddresses } from './egress-rules.js';
 import { droppedAtPort, removeGuard } from './flush-guard.js';
-import type { GatewaySettings } from './gateway-config.js';
 import { GatewayProxy } from './gateway-proxy.js';
 import { GatewayResolver } from './gateway-resolver.js';
+import { type GatewaySettings, gatewayState } from './gateway-state.js';
 
 type NicName = Pick<EgressNic, 'instanceKey' | 'device'>;
 
@@ -32,7 +32,13 @@ export class EgressGateway {
   /** Why allowed names do not work now. */
   failure: unknown;
   /** The daemon replaces it. */
-  settings = (): GatewaySettings => ({ nameservers: [], ownSubnets: [], internal: [], ceilings: new Map() });
+  settings: (guests: readonly EgressGuest[]) => GatewaySettings = () => ({
+    nameservers: [],
+    ownSubnets: [],
+    internal: [],
+    ceilings: new Map(),
+    instances: new Map(),
+  });
   /** The daemon replaces it. It calls {@link repair} after a pause, and reports a failure. */
   repairSoon = (): void => undefined;
   observer: GuestObserver | undefined;
@@ -44,7 +50,7 @@ export class EgressGateway {
 
   constructor(private readonly directory: string) {
     this.proxy = new GatewayProxy(join(directory, 'proxy'), () => this.repair());
-    this.resolver = new GatewayResolver(join(directory, 'resolver'));
+    this.resolver = new GatewayResolver(join(directory, 'resolver'), this.proxy.socketDirectory, () => this.repair());
     this.file = join(directory, 'guests.json');
   }
 
@@ -67,13 +73,10 @@ export class EgressGateway {
       if (nic.address !== undefined && others.some(({ address }) => address === nic.address))
         throw invalid(`NIC ${quote(nic.device)} needs its own address for "egress.allow", but a different NIC has ${nic.address}`);
       const guest = { ...nic, id: former?.id ?? unusedId(others) };
-      if (former !== undefined) {
-        await removeGuard(former, guest);
-        await this.resolver.remove(former, guest);
-      }
+      if (former !== undefined) await removeGuard(former, guest);
       await this.record([...others, guest]);
       await ownRules.write(egressRuleset(guest));
-      await this.resolver.write(guest);
+      await this.resolver.add(guest);
       await this.serve();
     });
   }
@@ -89,7 +92,7 @@ export class EgressGateway {
       const others = (await this.guests()).filter((one) => one !== guest);
       // Before the rules go, so that the guest sees its connections close.
       if (others.length > 0) await this.serve(others);
-      else await Promise.all([this.proxy.stop(), this.resolver.process.stop()]);
+      else await Promise.all([this.proxy.stop(), this.resolver.stop()]);
       await removeGuard(guest);
       await clearEgressRules(guest);
       await this.resolver.remove(guest);
@@ -105,7 +108,7 @@ export class EgressGateway {
   }
 
   async refusals(guest: EgressGuest, nowMs: number): Promise<EgressRefusal[]> {
-    return [...this.resolver.refusals(guest), ...(await refusedAddresses(guest, nowMs))];
+    return [...this.resolver.refusals(guest), ...(await this.resolver.withNames(guest, await refusedAddresses(guest, nowMs)))];
   }
 
   async droppedPackets(instanceKey: string): Promise<number> {
@@ -129,7 +132,12 @@ export class EgressGateway {
   }
 
   private async serve(guests = this.recorded ?? []): Promise<void> {
-    const results = await Promise.allSettled([this.proxy.apply(guests, this.settings()), this.resolver.process.ensure()]);
+    const state = gatewayState(guests, this.settings(guests));
+    // The rules of an earlier release may not lead the addresses that this resolver gives to the gateway.
+    const beforeReplacement = async (): Promise<void> => {
+      for (const guest of guests) await ownRules.write(egressRuleset(guest));
+    };
+    const results = await Promise.allSettled([this.proxy.apply(state), this.resolver.apply(state, beforeReplacement)]);
     this.failure = results.find((result) => result.status === 'rejected')?.reason;
     if (this.failure !== undefined) this.repairSoon();
   }

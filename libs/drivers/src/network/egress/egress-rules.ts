@@ -1,11 +1,21 @@
 /** The firewall rules of a NIC with an allow list. They name its port, so they can be written before that exists. */
 import type { EgressRefusal } from '@incus/api/instances/egress.js';
+import { type EgressKind, egressKindOf, type EgressRule } from '@incus/api/instances/egress-config.js';
 import { messageOf } from '@incus/base/fault.js';
 import { listNft } from '../../host/network/nft.js';
 import { parseIp } from '../addresses/ip-address.js';
-import { EGRESS_MARK, type EgressGuest, GATEWAY_PORTS, HAS_EGRESS_MARK, STAND_INS } from '../config/egress-spec.js';
+import {
+  EGRESS_MARK,
+  type EgressGuest,
+  GATEWAY_PORTS,
+  HAS_EGRESS_MARK,
+  NEVER_REACHED,
+  routerOf,
+  STAND_INS,
+} from '../config/egress-spec.js';
 import { chain, dropChains, NFT_TABLE } from '../firewall/nft-network.js';
 import { ownRules, type Ruleset } from '../firewall/own-rules.js';
+import { standInsOf } from './stand-ins.js';
 
 const FAMILIES = ['bridge', 'inet'] as const;
 const CHAINS = { bridge: ['pre', 'fwd', 'out'], inet: ['nat', 'pre', 'in'] } as const;
@@ -86,8 +96,25 @@ function bridgeChains(guest: EgressGuest): string[] {
       // Without router advertisements the guest does not try IPv6.
       `${to} ether type ip6 drop`,
       // A neighbour can claim the address by ARP.
-      ...ifAddressed(`ip saddr ${STAND_INS} ip daddr ${address} oifname != "${hostName}" drop`),
+      ...ifAddressed(`ip saddr != ${guest.subnet} ip daddr ${address} oifname != "${hostName}" drop`),
     ]),
+  ];
+}
+
+/** Which TCP connections the gateway gets to judge. All others are refused at their first packet. */
+function redirects({ allow, subnet }: EgressGuest): string[] {
+  const { http, tcp } = GATEWAY_PORTS;
+  const ofKind = (kind: EgressKind): EgressRule[] => allow.filter(({ name }) => egressKindOf(name) === kind);
+  const namePorts = [...new Set(ofKind('name').map(({ port }) => port))];
+  const instances = [...standInsOf(allow)].filter(([, name]) => egressKindOf(name) === 'instance');
+  const isRemote = [subnet, ...NEVER_REACHED].map((closed) => `ip daddr != ${closed}`).join(' ');
+  return [
+    `tcp dport 53 redirect to :${tcp}`,
+    ...instances.map(([standIn]) => `ip daddr ${standIn} meta l4proto tcp redirect to :${tcp}`),
+    `ip daddr ${STAND_INS} tcp dport 80 redirect to :${http}`,
+    `ip daddr ${STAND_INS} meta l4proto tcp redirect to :${tcp}`,
+    ...ofKind('address').map(({ name, port }) => `${isRemote} ip daddr ${name} tcp dport ${port} redirect to :${tcp}`),
+    ...namePorts.map((port) => `${isRemote} tcp dport ${port} redirect to :${port === 80 ? http : tcp}`),
   ];
 }
 
@@ -98,9 +125,8 @@ function inetChains(guest: EgressGuest): string[] {
   const toGateway = `meta l4proto . th dport { udp . ${dns}, tcp . ${http}, tcp . ${tcp} }`;
   return [
     ...chain(nameOf(guest, 'nat'), 'nat hook prerouting priority -110', [
-      `${own} udp dport 53 redirect to :${dns}`,
-      `${own} ip daddr ${STAND_INS} tcp dport 80 redirect to :${http}`,
-      `${own} ip daddr ${STAND_INS} meta l4proto tcp redirect to :${tcp}`,
+      `${own} udp dport 53 dnat ip to ${routerOf(guest)}:${dns}`,
+      ...redirects(guest).map((rule) => `${own} ${rule}`),
     ]),
     // After NAT, which does not redirect connections that are older than the list.
     ...chain(nameOf(guest, 'pre'), 'filter hook prerouting priority -90', [

@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
-import { type EgressRule, isWildcardName } from '@incus/api/instances/egress-config.js';
+import { egressKindOf, type EgressRule, isWildcardName } from '@incus/api/instances/egress-config.js';
 
 /**
- * The names of a list by their stand-in addresses, wildcards last. An address follows from its name, so one that a client has cached
+ * The names and instances of a list by their stand-in addresses, wildcards last. An address follows from its name, so one that a client has cached
  * stays valid after a change of the list or a move.
  */
 export function standInsOf(rules: readonly EgressRule[]): Map<string, string> {
-  const names = [...new Set(rules.map(({ name }) => name))].sort();
+  const names = [...new Set(rules.map(({ name }) => name))].filter((name) => egressKindOf(name) !== 'address').sort();
   const standIns = new Map<string, string>();
   for (const name of [...names.filter((one) => !isWildcardName(one)), ...names.filter(isWildcardName)]) {
     let attempt = 0;
