@@ -20,7 +20,7 @@ export const BUILDERS = [
 
 /** Does nothing when its results are cached. @param {{ release: string, node: number }} builder */
 export function prepareBuilder({ release, node }) {
-  const args = [join(import.meta.dirname, 'base.mjs'), release, 'build-essential', 'python3', 'sudo', 'git'];
+  const args = [join(import.meta.dirname, 'base.mjs'), release, 'build-essential', 'python3', 'sudo', 'git', 'lego'];
   return {
     base: execFileSync(process.execPath, args, { encoding: 'utf8' }).trim(),
     node: install(`node-${node}`),

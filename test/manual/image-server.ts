@@ -4,6 +4,7 @@ import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import type { VmFiles } from '../fixtures/machine.js';
+import { savedImage, script } from '../fixtures/saved-images.js';
 
 /** Adds the programs that pages run in containers to the BusyBox tree, runs `/etc/rc.local` as Debian does, and packs it as a split image. */
 const PACK = `
@@ -11,14 +12,16 @@ for program in /bin/bash /usr/bin/curl; do cp --parents -L $program $(ldd $progr
 echo '[ ! -x /etc/rc.local ] || /etc/rc.local' >>tree/rootfs/etc/rc
 tar -C tree -cJf metadata.tar.xz metadata.yaml templates
 mksquashfs tree/rootfs rootfs.squashfs -quiet -no-progress -comp lz4`;
+const APP = 'echo Kuma >/app/data/index.html; exec httpd -f -p 3001 -h /app/data';
 
 /**
  * Fills a directory with a simplestreams tree that stands in for `images:`. `debian/12` is BusyBox there, as container and as VM.
- * The directory also has `image.tar.xz`, a unified image.
+ * The directory also has `image.tar.xz`, a unified image, and `app.tar`, a Docker image that stands in for Uptime Kuma.
  */
 export async function writeImageServer(dir: string, machine: VmFiles): Promise<void> {
   await networkedBusyboxImage(dir);
   execFileSync('sh', ['-ec', PACK], { cwd: dir });
+  writeFileSync(join(dir, 'app.tar'), savedImage('louislam/uptime-kuma:1', { Cmd: ['/serve'] }, [script('serve', APP)]));
   copyFileSync(machine.rootfs, join(dir, 'disk.qcow2'));
   const hash = (...paths: readonly string[]): string =>
     paths.reduce((sum, path) => sum.update(readFileSync(join(dir, path))), createHash('sha256')).digest('hex');

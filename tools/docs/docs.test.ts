@@ -16,6 +16,8 @@ const PAGES = [...readdirSync(ROOT).map((name) => join(ROOT, name)), ...FILES].f
 );
 const MANUAL = PAGES.filter((path) => !/^(libs|test)\//.test(relative(ROOT, path)));
 const FEATURE_PAGES = PAGES.filter((path) => /^docs\/(access|clusters|instances|networks|protection|storage)\//.test(relative(ROOT, path)));
+const TASK_PAGES = PAGES.filter((path) => relative(ROOT, path).startsWith('docs/tasks/'));
+const USER_PAGES = [...PAGES.filter((path) => relative(ROOT, path).startsWith('docs/start/')), ...TASK_PAGES, ...FEATURE_PAGES];
 const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { readonly scripts: Record<string, string> };
 
 function filesBelow(folder: string): string[] {
@@ -27,6 +29,8 @@ function filesBelow(folder: string): string[] {
 
 const named = (paths: readonly string[]): (readonly [name: string, path: string])[] => paths.map((path) => [relative(ROOT, path), path]);
 const withoutBlocks = (text: string): string => text.replace(/^(\s*)```.*?^\s*```$/gms, '');
+/** Code counts, and the bars of tables do not. */
+const wordsIn = (text: string): number => text.match(/\S*\w\S*/g)?.length ?? 0;
 const inlineCode = (text: string): string[] => Array.from(withoutBlocks(text).matchAll(/`([^`\n]+)`/g), ([, code]) => code ?? '');
 
 /** The anchors that GitHub gives to the headings of a page. */
@@ -96,7 +100,7 @@ describe.each(named(FEATURE_PAGES))('the feature page %s', (_name, path) => {
     expect(text).toMatch(/^# .+\n\n(?!```)[^#|-]/);
     const example = text.search(/^ *```(?:sh|nginx|text\n(?:\$|incus) )/m);
     expect(example).toBeGreaterThan(0);
-    expect(text.slice(0, example).match(/\S*\w\S*/g)?.length).toBeLessThanOrEqual(250);
+    expect(wordsIn(text.slice(0, example))).toBeLessThanOrEqual(250);
   });
 
   test('ends with the section "Limits"', () => {
@@ -106,6 +110,14 @@ describe.each(named(FEATURE_PAGES))('the feature page %s', (_name, path) => {
         ?.at(-1),
     ).toBe('## Limits');
   });
+});
+
+test.each(named(TASK_PAGES))('the task page %s has its prerequisites first', (_name, path) => {
+  expect(/^## .+$/m.exec(readFileSync(path, 'utf8'))?.[0]).toBe('## Before you begin');
+});
+
+test('the pages for users have at most 70,000 words: move edge cases to docs/reference/details', () => {
+  expect(wordsIn(USER_PAGES.map((path) => readFileSync(path, 'utf8')).join('\n'))).toBeLessThanOrEqual(70_000);
 });
 
 test('the pages that sources name exist', () => {

@@ -6,10 +6,12 @@ import { EXEMPTIONS } from './exemptions.js';
 import { MOVING_PLANS } from './moving.js';
 import { NETWORK_PLANS } from './networks.js';
 import { SERVER_PLANS } from './server.js';
+import { TASK_PLANS } from './tasks.js';
 import { VM_PLANS } from './vms.js';
 
 /** By the path of the page. */
 export const PLANS: Readonly<Record<string, Plan>> = {
+  ...TASK_PLANS,
   ...SERVER_PLANS,
   ...NETWORK_PLANS,
   ...ACCESS_PLANS,

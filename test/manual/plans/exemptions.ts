@@ -7,6 +7,12 @@ const FOREIGN_GUESTS =
 /** `tools/docs/docs.test.ts` still checks these commands against the client's commands and flags, and the scripts of `package.json`. */
 export const EXEMPTIONS: readonly Exemption[] = [
   { page: 'README.md', commands: /^(npm|sudo apt-get) /, reason: 'Builds, installs or tests the repository that the test runs from' },
+  ...['README.md', 'docs/tasks/app-online.md'].map((page) => ({
+    page,
+    commands: /acme\.agree_tos/,
+    reason: 'Needs a public CA. test/release/route-certificates.test.ts runs against a local one',
+  })),
+  { page: 'docs/tasks/nas-share.md', commands: /^mount /, reason: 'Needs a NAS. The plan mounts a file system without idmapped mounts' },
   { page: 'docs/start/quickstart.md', commands: /quickstart/, reason: 'Needs the quickstart, which test/system/quickstart.test.ts runs' },
   {
     page: 'docs/instances/application-containers.md',

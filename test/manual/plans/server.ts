@@ -5,10 +5,6 @@ const COMMAND_ID = { ID: 'incus command list web -f csv | cut -d, -f1' };
 
 /** Pages about containers on one server. */
 export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
-  'README.md': {
-    setup: 'systemctl start incusd',
-    steps: [{ at: 'sudo incus launch images:debian/12 desktop', after: 'incus list desktop -f csv -c st | has RUNNING,VIRTUAL-MACHINE' }],
-  },
   'docs/start/first-server.md': {
     setup: 'systemctl start incusd; machine two',
     steps: [

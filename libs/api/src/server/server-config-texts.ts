@@ -29,7 +29,7 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'apply.rewind_all':
     'The automatic rollback of a stack restores [all its data](../instances/stacks.md#data-in-an-automatic-rollback), also that of unchanged services.',
   'apply.separate_services':
-    'The services of a stack [count as single instances](../instances/stacks.md#on-an-upgraded-server) at a boot, in a move, and for the rights to their keys.',
+    'The services of a stack [count as single instances](../reference/older-releases.md#stacks-on-an-upgraded-server) at a boot, in a move, and for the rights to their keys.',
   'apply.share_routes':
     'A stack may [share a route](../instances/compose.md#one-route-in-two-stacks) with other instances without the option `shared`. The plan only says so.',
   'audit.max_records':
