@@ -1,6 +1,7 @@
 /** The HTML around a page: header, side bar, table of contents and search dialog. */
 import { escaped } from './markdown.mjs';
 import { redirectScript } from './redirects.mjs';
+import { groupsBeside } from './sidebar.mjs';
 
 /**
  * @import { Heading } from './markdown.mjs'
@@ -36,7 +37,7 @@ ${redirects.has(file) ? redirectScript(redirects.get(file) ?? {}, assets.redirec
 ${consoleUrl === undefined ? '' : `<a class="console" href="${consoleUrl}">Console</a>`}
 </header>
 <div class="columns">
-<nav class="pages" id="_pages" aria-label="Pages">${sidebar.map((group) => groupOf(group, `${base}${file}`)).join('')}</nav>
+<nav class="pages" id="_pages" aria-label="Pages">${sidebarBeside(file, sidebar, base)}</nav>
 <main id="_content">
 ${html}</main>
 ${contentsOf(headings)}
@@ -52,6 +53,12 @@ ${contentsOf(headings)}
 </body>
 </html>
 `;
+
+/** @param {string} file @param {readonly Group[]} groups @param {string} base */
+const sidebarBeside = (file, groups, base) =>
+  groupsBeside(groups, file, base)
+    .map((group) => groupOf(group, `${base}${file}`))
+    .join('');
 
 /** @param {Group} group @param {string} current The URL of the page. */
 function groupOf({ title, entries }, current) {

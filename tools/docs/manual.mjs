@@ -6,7 +6,7 @@ import { renderPage } from './markdown.mjs';
 import { MOVED } from './moved.mjs';
 import { Output } from './output.mjs';
 import { redirectPage, redirectsByFile } from './redirects.mjs';
-import { sidebarOf } from './sidebar.mjs';
+import { isInternal, sidebarOf } from './sidebar.mjs';
 
 export const DAEMON_BASE = '/documentation/';
 const FONT_PACKAGE = join(import.meta.dirname, '../../node_modules/@fontsource-variable/inter');
@@ -44,7 +44,9 @@ export function writeManual({ root, out, base }, moved = MOVED) {
     image: (href) => output.asset(posix.basename(href), readFileSync(join(root, posix.dirname(from), href))),
   });
   const pages = Array.from(sources, ([path, text]) => ({ file: fileOf(path), ...renderPage(text, linksOf(path)) }));
-  const index = pages.map(({ file, title, sections }) => ({ url: `${base}${file}`, title, sections }));
+  const index = pages
+    .filter(({ file }) => !isInternal(file))
+    .map(({ file, title, sections }) => ({ url: `${base}${file}`, title, sections }));
   const site = {
     base,
     consoleUrl: base === DAEMON_BASE ? '/ui/' : undefined,

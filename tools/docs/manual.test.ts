@@ -30,7 +30,8 @@ function follow(out: string, base: string, address: string): string {
 describe('a small manual', () => {
   const SOURCES = {
     'README.md': '# Home\n\n![A "view"](docs/view.png)\n',
-    'docs/contents.md': '# All pages\n\n## Start\n\n- [First steps](a.md): see [why](decisions/)\n- [etcd](etcd.md)\n',
+    'docs/contents.md':
+      '# All pages\n\n## Start\n\n- [First steps](a.md): see [why](decisions/)\n- [etcd](etcd.md)\n\n## Internals\n\n- [Decisions](decisions/)\n',
     'docs/a.md': [
       '# First steps',
       '## `incus ls`, & more',
@@ -73,6 +74,13 @@ describe('a small manual', () => {
 
   test('the side bar has the list of all pages, and marks the page', () => {
     expect(read('a.html')).toContain('<a href="/m/a.html" aria-current="page">First steps</a></li><li><a href="/m/etcd.html">etcd</a>');
+  });
+
+  test('pages for developers have their own side bar, and are not in the search', () => {
+    const groups = (name: string): string[] => all(all(read(name), /<nav class="pages"(.*?)<\/nav>/g).join(), /<p>(.*?)</g);
+    expect([groups('a.html'), groups('decisions/0001-a.html')]).toEqual([['Start'], ['Internals']]);
+    const [index = ''] = all(read('a.html'), /data-index="\/m\/([^"]*)"/g);
+    expect(read(index)).not.toContain('/m/decisions/');
   });
 
   test.each([
@@ -130,8 +138,8 @@ describe('the real manual', () => {
     expect(problems).toEqual([]);
   });
 
-  test('every page is in the side bar once: add a line to docs/contents.md', () => {
-    const [sidebar = ''] = all(pages.get('/index.html') ?? '', /<nav class="pages"(.*?)<\/nav>/g);
+  test('every page is in one side bar once: add a line to docs/contents.md', () => {
+    const sidebar = all(`${pages.get('/index.html')}${pages.get('/architecture.html')}`, /<nav class="pages"(.*?)<\/nav>/g).join();
     const wanted = [...anchors.keys()].filter((name) => !/^\/(index\.|contents\.|decisions\/\d)/.test(name));
     expect(all(sidebar, /href="([^"]*)"/g).toSorted()).toEqual(wanted.toSorted());
   });

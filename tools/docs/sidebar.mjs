@@ -3,6 +3,18 @@
  * @typedef {{ title: string, entries: Entry[] }} Group
  */
 
+/** Pages for developers. The search and the side bar of the other pages leave them out. @param {string} file Below the site's base. */
+export const isInternal = (file) => /^(architecture\.|decisions\/|internals\/)/.test(file);
+
+/**
+ * The groups beside a page: those for developers beside their pages, and those for users beside all others.
+ * @param {readonly Group[]} groups
+ * @param {string} file
+ * @param {string} base
+ */
+export const groupsBeside = (groups, file, base) =>
+  groups.filter(({ entries }) => entries.every(({ url }) => isInternal(url.slice(base.length))) === isInternal(file));
+
 /**
  * Each section of `docs/contents.md` is a group, and the link that begins an item of its list is an entry.
  * @param {string} contents

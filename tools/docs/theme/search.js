@@ -1,4 +1,4 @@
-/** The search dialog. It loads the text of all pages when it is first used. */
+/** The search dialog. It loads the text of the pages for users when it is first used. */
 
 /**
  * @typedef {{ anchor: string, heading: string, text: string }} Section
@@ -30,7 +30,7 @@ async function load() {
 }
 
 /**
- * Zero unless every word occurs. Headings count most, and pages for developers come last.
+ * Zero unless every word occurs. Headings count most. Pages of details count a little less, and figures come last.
  * @param {Entry} entry
  * @param {readonly string[]} words
  */
@@ -41,7 +41,8 @@ function scoreOf({ lower: { heading, title, text }, url }, words) {
   // The heading of a table row ends with its section.
   const name = heading.replace(/ \(.*\)$/, '');
   const bonus = (name.includes(phrase) ? (10 * phrase.length) / name.length : 0) + (text.includes(phrase) ? 2 : 0);
-  return scores.reduce((sum, score) => sum + score, bonus) / (/\/(decisions|internals)\/|\/(architecture|performance)\./.test(url) ? 4 : 1);
+  const weight = url.includes('/performance.') ? 0.25 : /\/reference\/(details\/|older-releases\.)/.test(url) ? 0.8 : 1;
+  return scores.reduce((sum, score) => sum + score, bonus) * weight;
 }
 
 /** @param {string} tag @param {string} text @param {readonly string[]} words These are marked. */
