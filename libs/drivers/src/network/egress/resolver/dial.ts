@@ -13,6 +13,7 @@ import type { Dialled, Guest } from './guest.js';
 
 const RACE = { staggerMs: 250, limitMs: 10_000 };
 const ATTEMPTS_MAX = 32;
+const JUDGED_MAX = 64;
 
 export interface Upstream {
   readonly server: Socket;
@@ -55,8 +56,10 @@ async function attempt(guest: Guest, destination: Dialled, signal: AbortSignal):
 
 /** @param addresses They belong to the name. The first is preferred. */
 export async function dialAny(guest: Guest, { name, port }: EgressRule, addresses: readonly string[]): Promise<Upstream | Refusal> {
-  const destinations = [...new Set(addresses)].map((address) => ({ name, port, address }));
-  const reasons = destinations.map((destination) => refusalOf(guest.state, guest.spec, destination));
+  const destinations = [...new Set(addresses)].slice(0, JUDGED_MAX).map((address) => ({ name, port, address }));
+  // A long list is searched once, not for each address.
+  const spec = { ...guest.spec, allow: guest.spec.allow.filter((rule) => allowsEgress([rule], { name, port })) };
+  const reasons = destinations.map((destination) => refusalOf(guest.state, spec, destination));
   const allowed = destinations.filter((_, at) => reasons[at] === undefined).slice(0, ATTEMPTS_MAX);
   if (allowed.length === 0) return { name, reason: reasons[0] ?? 'unresolved' };
   const attempts = allowed.map((destination) => (signal: AbortSignal) => attempt(guest, destination, signal));
@@ -101,8 +104,10 @@ export async function ownerOf(guest: Guest, { address, port }: Arrival): Promise
     .map(({ name }) => name);
   const known = guest.book.namesAt(address).find((name) => names.includes(name));
   if (known !== undefined) return known;
+  const unknown = names.filter((name) => guest.book.recent(name) === undefined);
+  if (!guest.mayGuess(unknown.length)) return undefined;
   // The guest may have looked it up before it had the list, or on a different member. A slow name must not delay the others.
-  const checks = names.map((name) => async (): Promise<string> => {
+  const checks = unknown.map((name) => async (): Promise<string> => {
     const found = await guest.addressesOf(name);
     if (typeof found === 'string' || !found.addresses.includes(address)) throw new Error('The name has other addresses');
     return name;

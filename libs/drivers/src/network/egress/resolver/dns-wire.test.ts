@@ -1,4 +1,4 @@
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { Seeded } from '../../../../../../test/simulation/seeded.js';
 import { CODES, countedText, readQuery, shorts, type Transport, TYPES, wireName, writeReply } from './dns-wire.js';
 
@@ -12,6 +12,15 @@ const queryFor = (name: Buffer, udpBytes?: number): Buffer =>
 
 test('a dot within a label does not make an allowed name', () => {
   expect(readQuery(queryFor(Buffer.concat([countedText('A.b'), wireName('test')])))?.name).toBe('a?b.test');
+});
+
+test('a name is read only up to the greatest length', () => {
+  const withLabels = (count: number): Buffer => queryFor(wireName('a.'.repeat(count)));
+  expect([readQuery(withLabels(127))?.name.length, readQuery(withLabels(128))]).toEqual([253, undefined]);
+  const long = withLabels(30_000);
+  const readLabel = jest.spyOn(long, 'toString');
+  expect(readQuery(long)).toBeUndefined();
+  expect(readLabel).toHaveBeenCalledTimes(128);
 });
 
 test('any bytes give a plain name and a short reply, or no query', () => {

@@ -47,9 +47,10 @@ export function readQuery(message: Buffer): Query | undefined {
     if (length === undefined || length > LABEL_BYTES_MAX) return undefined;
     labels.push(message.toString('latin1', at + 1, at + 1 + length).replace(/[^\w-]/g, '?'));
     at += 1 + length;
+    if (at - HEADER_BYTES >= NAME_BYTES_MAX) return undefined;
   }
   const end = at + 5;
-  if (end > message.length || at - HEADER_BYTES >= NAME_BYTES_MAX) return undefined;
+  if (end > message.length) return undefined;
   const hasOptions = message.length >= end + 5 && message[end] === 0 && message.readUInt16BE(end + 1) === TYPES.OPT;
   return {
     name: labels.join('.').toLowerCase(),

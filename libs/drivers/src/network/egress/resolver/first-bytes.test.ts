@@ -40,12 +40,29 @@ test('a damaged ClientHello never throws, and never passes as a different protoc
   }
 });
 
+test('a ClientHello in hundreds of records has no name, also before it is complete', async () => {
+  const records = [...(await helloFor('a.test')).subarray(5, 205)].map((byte) => Buffer.from([22, 3, 1, 0, 1, byte]));
+  expect(readOpening(Buffer.concat(records))).toEqual({ kind: 'unnamed' });
+});
+
+test.each([
+  [100, 'named'],
+  [1_000, 'unnamed'],
+])('a ClientHello with %d further extensions is %s', (count, kind) => {
+  const serverName = Buffer.concat([shorts(0, 6, 4), Buffer.from([0, 0, 1]), Buffer.from('a')]);
+  const extensions = Buffer.concat([serverName, ...Array.from({ length: count }, (_, at) => shorts(100 + at, 0))]);
+  const body = Buffer.concat([Buffer.alloc(2 + 32 + 4), shorts(extensions.length), extensions]);
+  expect(readOpening(Buffer.concat([Buffer.from([22, 3, 1]), shorts(body.length + 4, 0x0100, body.length), body]))?.kind).toBe(kind);
+});
+
 test('a ClientHello without a server name has none', async () => {
   expect(readOpening(await helloFor(''))).toEqual({ kind: 'unnamed' });
 });
 
 test.each([
-  ['SSH-2.0-OpenSSH_9.2 Debian', 'other-protocol'],
+  ['SSH-2.0-OpenSSH_9.2 Debian\r\n', 'other-protocol'],
+  ['SSH-2.0-Go\r\n', 'other-protocol'],
+  ['SSH-x / HTTP/1.1\r\n', 'unnamed'],
   ['PING\r\n', 'other-protocol'],
   ['EHLO guest\r\n', 'other-protocol'],
   ['\0\0\0\x08', 'other-protocol'],

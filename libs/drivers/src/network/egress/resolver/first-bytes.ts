@@ -1,6 +1,8 @@
 /** Reads the start of a connection. Each function returns undefined while it needs more bytes. */
 
 const TLS = { handshake: 22, firstType: 20, lastType: 24, clientHello: 1, serverName: 0, recordHeadBytes: 5 };
+/** Of the records, and of the extensions, of a ClientHello. Thousands of tiny ones would take the thread from the other guests. */
+const PARTS_MAX = 128;
 
 export interface Arrival {
   readonly source: string;
@@ -37,7 +39,6 @@ export function readOpening(bytes: Buffer): Opening | undefined {
   // TLS servers skip some records before the handshake, and may take the format of SSL 2. HTTP servers skip empty lines.
   if ((first >= TLS.firstType && first <= TLS.lastType) || first >= 0x80 || /\s/.test(String.fromCharCode(first))) return UNNAMED;
   const text = bytes.toString('latin1');
-  if (text.startsWith('SSH-')) return { kind: 'other-protocol' };
   // A request begins with a word and a space.
   const [word = ''] = /^[!-~]*/.exec(text) ?? [];
   if (word === text) return undefined;
@@ -53,7 +54,7 @@ function readClientHello(bytes: Buffer): Opening | undefined {
   let wanted: number | undefined;
   for (let at = 0; at + TLS.recordHeadBytes <= bytes.length; ) {
     const length = bytes.readUInt16BE(at + 3);
-    if (bytes[at] !== TLS.handshake || length === 0) return UNNAMED;
+    if (bytes[at] !== TLS.handshake || length === 0 || parts.length === PARTS_MAX) return UNNAMED;
     at += TLS.recordHeadBytes + length;
     if (at > bytes.length) break;
     parts.push(bytes.subarray(at - length, at));
@@ -80,9 +81,9 @@ function serverNameOf(hello: Buffer): Opening {
   const ciphers = field(session?.rest, 0, 2);
   const compression = field(ciphers?.rest, 0, 1);
   const lists: Buffer[] = [];
-  for (let rest = field(compression?.rest, 0, 2)?.content; rest !== undefined && rest.length > 0; ) {
+  for (let rest = field(compression?.rest, 0, 2)?.content, count = 0; rest !== undefined && rest.length > 0; count++) {
     const extension = field(rest, 2, 2);
-    if (extension === undefined) return UNNAMED;
+    if (extension === undefined || count === PARTS_MAX) return UNNAMED;
     if (rest.readUInt16BE(0) === TLS.serverName) lists.push(extension.content);
     rest = extension.rest;
   }

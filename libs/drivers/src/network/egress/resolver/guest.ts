@@ -11,11 +11,24 @@ import { askServers, type Miss } from './upstream-dns.js';
 /** Each takes a socket. */
 const LOOKUPS_MAX = 256;
 const LOOKUPS_PER_SECOND = 500;
+const GUESSES_PER_SECOND = 1_000;
 const NOTHING = Buffer.alloc(0);
 
 export interface Dialled extends Destination {
   /** Of an instance: the NIC that has answered. */
   readonly hwaddr?: string;
+}
+
+/** @returns A function that takes an amount from the budget of this second, if so much is left. */
+function perSecond(budget: number): (amount?: number) => boolean {
+  let spent = { second: 0, amount: 0 };
+  return (amount = 1) => {
+    const second = Math.floor(performance.now() / 1_000);
+    if (second !== spent.second) spent = { second, amount: 0 };
+    if (spent.amount + amount > budget) return false;
+    spent.amount += amount;
+    return true;
+  };
 }
 
 /** One NIC with a list, from its start to its stop. */
@@ -24,9 +37,12 @@ export class Guest {
   readonly refusals: RefusalLog;
   /** Its connections, each with its destination once that is dialled. */
   readonly connections = new Map<Socket, Dialled | undefined>();
+  /** Counts one lookup. The firewall limits only those by UDP. */
+  readonly mayLookUpByTcp = perSecond(LOOKUPS_PER_SECOND);
+  /** Counts the names that are looked up to find the owner of an address. One connection can ask for the whole list. */
+  readonly mayGuess = perSecond(GUESSES_PER_SECOND);
   private readonly pending = new Map<string, Promise<Found>>();
   private lookups = 0;
-  private tcpLookups = { second: 0, count: 0 };
 
   constructor(
     public state: GatewayState,
@@ -54,14 +70,6 @@ export class Guest {
   /** Only a write tells a connection that HAProxy has closed from one that the guest has half closed. */
   dropAbandoned(): void {
     for (const client of this.connections.keys()) if (client.writable && client.writableLength === 0) client.write(NOTHING);
-  }
-
-  /** Counts one lookup. The firewall limits only those by UDP. */
-  mayLookUpByTcp(): boolean {
-    const second = Math.floor(performance.now() / 1_000);
-    if (second !== this.tcpLookups.second) this.tcpLookups = { second, count: 0 };
-    this.tcpLookups.count += 1;
-    return this.tcpLookups.count <= LOOKUPS_PER_SECOND;
   }
 
   mayUse(dialled: Dialled): boolean {

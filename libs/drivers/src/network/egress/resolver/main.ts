@@ -30,7 +30,9 @@ function exit(error: unknown): never {
 }
 
 function obey(resolver: Resolver, socket: Socket): void {
-  const lines = createInterface({ input: socket }).on('error', (error) => complain('lost the connection to the daemon', error));
+  const lost = (error: Error): void => complain('lost the connection to the daemon', error);
+  // The reader of lines repeats the socket's errors, but only until the input ends.
+  const lines = createInterface({ input: socket.on('error', lost) }).on('error', lost);
   lines.once('line', (line) => void resolver.answer(line).then((reply) => socket.end(JSON.stringify(reply)), exit));
 }
 
