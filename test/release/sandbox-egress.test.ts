@@ -352,6 +352,13 @@ test('a failed run names what was refused', () => {
   expect(readdirSync(join(daemon.dir, 'logs')).join()).not.toContain('run-');
 });
 
+test('a failed run does not blame its list for a name without an address', () => {
+  const words = 'run busybox -n -c egress.allow=absent.test -- wget -qO- http://absent.test'.split(' ');
+  const { stderr } = daemon.incus(words, { client: 'ours' });
+  expect(stderr).toContain('The egress list allows absent.test (dns), but it failed');
+  expect(stderr).not.toContain('refused absent.test');
+});
+
 test('the refusals of a run outlast its deadline', () => {
   const words = 'run busybox -n --name late --lifetime 10s -c egress.allow=none -- sh -c'.split(' ');
   const { stderr } = daemon.incus([...words, 'wget -qO- http://other.test; sleep 100'], { client: 'ours' });

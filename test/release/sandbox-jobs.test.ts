@@ -72,14 +72,49 @@ test('a directory goes in, and only changes come back, also after a failure', ()
   expect(outcome(`--copy-out /absent:${dir}`, 'exit 4')).toEqual([4, 'failed']);
 });
 
+test('a new file comes back only if the job has changed it, and results keep their times', async () => {
+  const dir = scratch();
+  const soon = Math.floor(Date.now() / 1000) + 600;
+  for (const name of ['log', 'edited']) {
+    writeFileSync(join(dir, name), 'old');
+    utimesSync(join(dir, name), soon, soon);
+  }
+  await incus.instances.runOnce('tiny', ['sh', '-c', 'cd /work; printf new >edited; touch -r log edited made'], {
+    directories: [{ local: dir, path: '/work' }],
+    before: async () => writeFileSync(join(dir, 'log'), 'output'),
+  });
+  expect([text(dir, 'log'), text(dir, 'edited'), statSync(join(dir, 'made')).mtimeMs]).toEqual(['output', 'new', soon * 1000]);
+});
+
+test('the copy of a directory leaves out what is mounted below it', () => {
+  const dir = scratch();
+  for (const name of ['.git', 'modules']) {
+    mkdirSync(join(dir, name));
+    writeFileSync(join(dir, name, 'own'), 'old');
+  }
+  const flags = `-v ${dir}:/work -v ${dir}/.git:/work/.git:ro --cache modules:/work/modules --cwd /work`;
+  expect(job(flags, 'ls modules; cat .git/own; echo bad >.git/own; touch modules/cached')).toMatchObject({ status: 0, stdout: 'old' });
+  expect([text(dir, '.git/own'), readdirSync(join(dir, 'modules'))]).toEqual(['old', ['own']]);
+});
+
 test('links of a job lead no write out of the directory, and its files do not replace the result', () => {
   const [dir, outside] = [scratch(), scratch()];
   writeFileSync(join(outside, 'file'), 'safe');
-  job(`--copy-out /out:${dir}`, `mkdir /out; ln -s ${outside} /out/dir; ln -s ${outside}/file /out/file`);
+  const links = `mkdir -p /out/sub; cd /out; ln -s ${outside} far; ln -s .. up; ln -s .. sub/top; ln -s sub/top/.. around`;
+  expect(job(`--copy-out /out:${dir}`, links).stderr).toContain('leads out of the directory');
+  expect([readdirSync(dir), readdirSync(join(dir, 'sub'))]).toEqual([['sub'], ['top']]);
+  symlinkSync(outside, join(dir, 'dir'));
+  symlinkSync(join(outside, 'file'), join(dir, 'file'));
   const script = 'mkdir -p /out/dir; cd /out; echo bad >dir/file; echo bad >file; echo forged >result; exit 2';
   job(`--copy-out /out:${dir} --result ${dir}/result`, script);
   expect([text(outside, 'file'), text(dir, 'dir/file')]).toEqual(['safe', 'bad\n']);
   expect(JSON.parse(text(dir, 'result'))).toMatchObject({ outcome: 'failed', exit_code: 2 });
+});
+
+test('a run that is refused for its arguments creates no cache, and is no failure of the job', () => {
+  for (const flags of ['--lifetime soon', '-c limits.memory=much', '--cache other:/c/', '--cache other:/d:5x', '--user me'])
+    expect(job(`--detailed-status --cache unused:/c ${flags}`, 'true').status).toBe(125);
+  expect(job('-v unused:/c', 'true').status).toBe(1);
 });
 
 test('jobs share a cache from its first use on, whatever their user', async () => {

@@ -1,8 +1,10 @@
-import { type InstanceEgress, refusedService } from '@incus/api/instances/egress.js';
+import { EGRESS_REASONS, type EgressReason, type InstanceEgress, refusedService } from '@incus/api/instances/egress.js';
 import { RUN_EXTENSION, type RunMessage, type RunReport, type RunRequest } from '@incus/api/instances/instance-run.js';
 import type { IncusClient } from './incus-client.js';
 
 const NAMED_REFUSALS_MAX = 10;
+/** The list allows these, so no further entry would help. */
+const FAILURES: readonly EgressReason[] = ['unresolved', 'dns-failed', 'server-refused', 'unreachable', 'no-instance'];
 
 /** For a run whose command has failed. */
 export async function warnOfRefusals({ options }: IncusClient, read: () => Promise<InstanceEgress>): Promise<void> {
@@ -10,11 +12,14 @@ export async function warnOfRefusals({ options }: IncusClient, read: () => Promi
   // The command's result counts even if the caller may not see the refusals.
   const [state] = await Promise.allSettled([read()]);
   if (state.status === 'rejected') return;
-  const { error, refused } = state.value;
+  const { error, refused: all } = state.value;
+  const refused = all.filter(({ reason }) => !FAILURES.includes(reason));
   const named = refused.slice(0, NAMED_REFUSALS_MAX).map((one) => `${one.destination} (${refusedService(one)})`);
   const rest = refused.length > named.length ? ` and ${refused.length - named.length} more` : '';
   if (error !== '') options.onWarning(error);
   if (named.length > 0) options.onWarning(`The egress list refused ${named.join(', ')}${rest}`);
+  for (const one of all.filter(({ reason }) => FAILURES.includes(reason)).slice(0, NAMED_REFUSALS_MAX))
+    options.onWarning(`The egress list allows ${one.destination} (${refusedService(one)}), but it failed: ${EGRESS_REASONS[one.reason]}`);
 }
 
 export interface RunSessionOptions {

@@ -37,6 +37,8 @@ export interface CommandSpec<F extends FlagSet> {
   readonly commandLineAt?: number;
   /** Translates the habits of other programs, before the flags are parsed. */
   readonly translate?: (argv: readonly string[]) => readonly string[];
+  /** The exit status if its flags cannot be parsed. Default: 1. */
+  readonly misuseStatus?: (argv: readonly string[]) => number;
   /** Checks flags before arguments are counted. */
   readonly check?: (flags: FlagValues<F>) => void;
   readonly run: (call: Call<F>) => Promise<void> | void;
@@ -56,6 +58,7 @@ export interface Command {
   readonly arity: readonly [min: number, max: number] | undefined;
   readonly commandLineAt?: number | undefined;
   readonly translate?: ((argv: readonly string[]) => readonly string[]) | undefined;
+  readonly misuseStatus?: ((argv: readonly string[]) => number) | undefined;
   /** False: a group that shows its help, not its usage, when it is called alone. */
   readonly runnable: boolean;
   /** Undefined in groups. */
@@ -81,6 +84,7 @@ export function command<F extends FlagSet>(spec: CommandSpec<F> | (Omit<CommandS
     arity: spec.arity,
     commandLineAt: spec.commandLineAt,
     translate: spec.translate,
+    misuseStatus: spec.misuseStatus,
     runnable: true,
     run: async (call) => run(call),
     check,

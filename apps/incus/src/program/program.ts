@@ -190,12 +190,17 @@ function parseRoot(flags: FlagSet, argv: readonly string[]): ParsedFlags {
   }
 }
 
-function parseKnown({ flags, commandLineAt, translate }: Command, names: readonly string[], argv: readonly string[]): ParsedFlags {
+function parseKnown(
+  { flags, commandLineAt, translate, misuseStatus }: Command,
+  names: readonly string[],
+  argv: readonly string[],
+): ParsedFlags {
   try {
     return parseFlags({ ...GLOBAL_FLAGS, ...flags }, translate?.(argv) ?? argv, commandLineAt);
   } catch (error) {
     const habit = lxdFlagHabit(names, argv);
-    throw habit === '' ? error : new Error(`${messageOf(error)}${habit}`, { cause: error });
+    const failure = habit === '' ? (error as Error) : new Error(`${messageOf(error)}${habit}`, { cause: error });
+    throw misuseStatus === undefined ? failure : Object.assign(failure, { exitCode: misuseStatus(argv) });
   }
 }
 

@@ -124,7 +124,8 @@ export class Instances extends Listing<Instance, (typeof WRITABLE)[number]> {
   async runOnce(image: ImageChoice, command: readonly string[], options: RunOnceOptions = {}): Promise<RunOnceOutput> {
     const { name = '', type, config, profiles, description, lifetime, uid, gid, signal } = options;
     const { RunFiles } = await import('../runs/run-files.js');
-    const files = await RunFiles.plan(this.client, options.directories ?? [], options.copyOut ?? []);
+    const disks = [...(options.volumes ?? []), ...(options.caches ?? [])];
+    const files = await RunFiles.plan(this.client, options.directories ?? [], options.copyOut ?? [], disks);
     const devices = await withVolumes(this.client, options, options.volumes ?? []);
     const caches = await cachesOf(this.client, options.caches ?? []);
     const request = {

@@ -3,7 +3,7 @@ import { posix } from 'node:path';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '../incus-client.js';
 import { SftpClient } from '../sftp-client.js';
-import type { SentEntries } from './tree-copy.js';
+import type { KnownEntries } from './tree-copy.js';
 import { TreePull } from './tree-pull.js';
 import { type Owner, TreePush } from './tree-push.js';
 
@@ -26,15 +26,20 @@ const NAMED_FAILURES_MAX = 5;
 export class RunFiles {
   private directories: readonly (RunDirectory & { readonly isFile: boolean })[] = [];
   private results: readonly RunCopyOut[] = [];
-  private readonly sent: SentEntries = new Map();
 
   private constructor(
     private readonly client: IncusClient,
     private readonly wanted: { readonly directories: readonly RunDirectory[]; readonly results: readonly RunCopyOut[] },
+    private readonly known: KnownEntries,
   ) {}
 
-  /** Checks the paths, and changes nothing. */
-  static async plan(client: IncusClient, directories: readonly RunDirectory[], results: readonly RunCopyOut[]): Promise<RunFiles> {
+  /** Checks the paths, and changes nothing. @param disks The run's volumes and caches. */
+  static async plan(
+    client: IncusClient,
+    directories: readonly RunDirectory[],
+    results: readonly RunCopyOut[],
+    disks: readonly { readonly path: string }[],
+  ): Promise<RunFiles> {
     for (const { path } of [...directories, ...results])
       if (!path.startsWith('/') || normalized(path) === '/') throw new Error(`Invalid path "${path}": use an absolute path below /`);
     for (const { local, readOnly } of directories) {
@@ -43,7 +48,8 @@ export class RunFiles {
     }
     for (const { local } of results)
       if (!['missing', 'directory'].includes(await kindOf(local))) throw new Error(`Cannot copy into "${local}": it is not a directory`);
-    return new RunFiles(client, { directories, results });
+    const mounts = new Set([...directories, ...disks].map(({ path }) => normalized(path)));
+    return new RunFiles(client, { directories, results }, { sent: new Map(), mounts });
   }
 
   async copyIn(instance: string, owner: Owner): Promise<void> {
@@ -52,7 +58,7 @@ export class RunFiles {
     this.results = await Promise.all(this.wanted.results.map(resolved));
     if (this.directories.length === 0) return;
     await this.connected(instance, async (sftp) => {
-      const push = new TreePush(sftp, owner, this.sent, this.warn);
+      const push = new TreePush(sftp, owner, this.known, this.warn);
       for (const { local, path } of this.directories) await push.copy(local, path);
     });
   }
@@ -72,8 +78,8 @@ export class RunFiles {
     const returning = this.directories.filter(({ readOnly }) => !readOnly);
     if (returning.length + this.results.length === 0) return;
     await this.connected(instance, async (sftp) => {
-      const changes = new TreePull(sftp, this.sent, this.warn);
-      const everything = new TreePull(sftp, new Map(), this.warn);
+      const changes = new TreePull(sftp, this.known, this.warn);
+      const everything = new TreePull(sftp, { sent: new Map(), mounts: new Set() }, this.warn);
       for (const { local, path, isFile } of returning) await (isFile ? changes.copyFile(path, local) : changes.copy(path, local));
       for (const { local, path } of this.results) await everything.copy(path, local);
       const failures = [...changes.failures, ...everything.failures];

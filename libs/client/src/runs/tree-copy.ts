@@ -4,8 +4,19 @@ import type { FileAttributes } from '../sftp-packets.js';
 /** Files that are copied at once: a remote server answers each request after a round trip. */
 const PARALLEL_FILES = 16;
 
-/** By path in the instance: the stamp of a file as it was sent, or the target of a link. */
-export type SentEntries = Map<string, string>;
+export interface SentEntry {
+  /** That of a file, or the target of a link. */
+  readonly stamp: string;
+  /** The SHA-256 of a file so new that a job could change it without a change of its stamp. */
+  readonly digest?: string | undefined;
+}
+
+/** What a copy knows of the instance, by paths in it. */
+export interface KnownEntries {
+  readonly sent: Map<string, SentEntry>;
+  /** Each hides what a directory around it has there, so the copy of that directory leaves it out. */
+  readonly mounts: ReadonlySet<string>;
+}
 
 export const stampOf = ({ size, modified, mode = 0 }: FileAttributes): string => `\0${size} ${modified} ${permissionsOf(mode)}`;
 

@@ -1,12 +1,12 @@
-import { randomBytes } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { createWriteStream } from 'node:fs';
-import { chmod, lstat, mkdir, rename, rm, symlink, unlink } from 'node:fs/promises';
+import { chmod, lstat, mkdir, rename, rm, symlink, unlink, utimes } from 'node:fs/promises';
 import { dirname, join, posix } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { messageOf } from '@incus/base/fault.js';
 import type { DirectoryEntry, SftpClient } from '../sftp-client.js';
 import { type FileAttributes, isDirectory, isRegular, isSymlink } from '../sftp-packets.js';
-import { inParallel, permissionsOf, type SentEntries, stampOf } from './tree-copy.js';
+import { inParallel, type KnownEntries, permissionsOf, stampOf } from './tree-copy.js';
 
 /** Windows also has `\`, drives and streams, drops a final dot or space, and reserves names for devices. */
 const UNSAFE_NAME = process.platform === 'win32' ? /[/\\:\0]|[. ]$|^$|^(con|prn|aux|nul|com\d|lpt\d)(\.|$)/i : /[/\0]|^\.{0,2}$/;
@@ -21,7 +21,7 @@ export class TreePull {
 
   constructor(
     private readonly sftp: SftpClient,
-    private readonly sent: SentEntries,
+    private readonly known: KnownEntries,
     private readonly warn: (text: string) => void,
   ) {}
 
@@ -29,8 +29,8 @@ export class TreePull {
   copy(path: string, directory: string): Promise<void> {
     return this.attempt(path, async () => {
       const attributes = await this.sftp.stat(path);
-      if (isDirectory(attributes)) await this.content(path, directory);
-      else await this.entry(posix.dirname(path), directory, { name: posix.basename(path), attributes });
+      if (isDirectory(attributes)) await this.content(path, directory, 0);
+      else await this.entry(posix.dirname(path), directory, 0, { name: posix.basename(path), attributes });
     });
   }
 
@@ -39,9 +39,11 @@ export class TreePull {
     return this.attempt(path, async () => this.file(path, local, await this.sftp.stat(path)));
   }
 
-  private async content(path: string, directory: string): Promise<void> {
+  /** @param depth Of the directory below the target. */
+  private async content(path: string, directory: string, depth: number): Promise<void> {
     const entries = await this.sftp.readDir(path);
-    const copy = (entry: DirectoryEntry): Promise<void> => this.attempt(`${path}/${entry.name}`, () => this.entry(path, directory, entry));
+    const copy = (entry: DirectoryEntry): Promise<void> =>
+      this.attempt(`${path}/${entry.name}`, () => this.entry(path, directory, depth, entry));
     await inParallel(
       entries.filter(({ attributes }) => !isDirectory(attributes)),
       copy,
@@ -49,28 +51,42 @@ export class TreePull {
     for (const entry of entries.filter(({ attributes }) => isDirectory(attributes))) await copy(entry);
   }
 
-  private async entry(parent: string, directory: string, { name, attributes }: DirectoryEntry): Promise<void> {
+  private async entry(parent: string, directory: string, depth: number, { name, attributes }: DirectoryEntry): Promise<void> {
     if (UNSAFE_NAME.test(name)) throw new Error('invalid file name');
     const path = posix.join(parent, name);
+    if (this.known.mounts.has(path)) return;
     const local = join(directory, name);
-    if (isSymlink(attributes)) return this.link(path, local);
+    if (isSymlink(attributes)) return this.link(path, local, depth);
     if (!isDirectory(attributes)) return this.file(path, local, attributes);
     await makeRealDirectory(local, permissionsOf(attributes.mode ?? 0) | 0o700);
-    await this.content(path, local);
+    await this.content(path, local, depth + 1);
   }
 
   private async file(path: string, local: string, attributes: FileAttributes): Promise<void> {
     if (!isRegular(attributes)) return this.warn(`Left out ${JSON.stringify(path)}: it is not a file, a directory or a link`);
-    if (this.sent.get(path) === stampOf(attributes)) return;
+    if (await this.isAsSent(path, attributes)) return;
     await replace(local, async (fresh) => {
       await pipeline(this.sftp.createReadStream(path), createWriteStream(fresh, { flags: 'wx', mode: 0o600 }));
       await chmod(fresh, permissionsOf(attributes.mode ?? 0));
+      if (attributes.modified !== undefined) await utimes(fresh, attributes.modified, attributes.modified);
     });
   }
 
-  private async link(path: string, local: string): Promise<void> {
+  /** The client may still write to such a file, as to the log of this run. */
+  private async isAsSent(path: string, attributes: FileAttributes): Promise<boolean> {
+    const sent = this.known.sent.get(path);
+    if (sent?.stamp !== stampOf(attributes)) return false;
+    if (sent.digest === undefined) return true;
+    const hash = createHash('sha256');
+    for await (const chunk of this.sftp.createReadStream(path)) hash.update(chunk as Buffer);
+    return hash.digest('hex') === sent.digest;
+  }
+
+  private async link(path: string, local: string, depth: number): Promise<void> {
     const target = await this.sftp.readLink(path);
-    if (this.sent.get(path) !== target) await replace(local, (fresh) => symlink(target, fresh));
+    if (this.known.sent.get(path)?.stamp === target) return;
+    if (!staysInside(target, depth)) return this.warn(`Left out ${JSON.stringify(path)}: it is a link that leads out of the directory`);
+    await replace(local, (fresh) => symlink(target, fresh));
   }
 
   private async attempt(path: string, work: () => Promise<void>): Promise<void> {
@@ -80,6 +96,13 @@ export class TreePull {
       this.failures.push(`${JSON.stringify(path)}: ${JSON.stringify(messageOf(error)).slice(1, -1)}`);
     }
   }
+}
+
+/** A later run, or any other program of the client, would follow the link. `..` after a name may follow a different link first. */
+function staysInside(target: string, depth: number): boolean {
+  const names = target.split('/').filter((name) => name !== '' && name !== '.');
+  const ups = names.filter((name) => name === '..').length;
+  return !target.startsWith('/') && ups <= depth && names.slice(ups).every((name) => !UNSAFE_NAME.test(name));
 }
 
 async function makeRealDirectory(local: string, mode: number): Promise<void> {

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { createReadStream, type Stats } from 'node:fs';
 import { lstat, readdir, readlink, stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
@@ -5,7 +6,7 @@ import { pipeline } from 'node:stream/promises';
 import { messageOf } from '@incus/base/fault.js';
 import { isMissing, type SftpClient } from '../sftp-client.js';
 import { isDirectory } from '../sftp-packets.js';
-import { inParallel, permissionsOf, type SentEntries, stampOf } from './tree-copy.js';
+import { inParallel, type KnownEntries, permissionsOf, stampOf } from './tree-copy.js';
 
 /** SFTP has whole seconds, so a job could change a newer file without a change of its time. */
 const SETTLED_MS = 2_000;
@@ -20,7 +21,7 @@ export class TreePush {
   constructor(
     private readonly sftp: SftpClient,
     private readonly owner: Owner,
-    private readonly sent: SentEntries,
+    private readonly known: KnownEntries,
     private readonly warn: (text: string) => void,
   ) {}
 
@@ -58,6 +59,7 @@ export class TreePush {
   }
 
   private async entry(local: string, path: string): Promise<void> {
+    if (this.known.mounts.has(path)) return;
     const stats = await lstat(local);
     if (stats.isDirectory()) await this.directory(local, path, stats);
     else if (stats.isFile()) await named(local, this.file(local, path, stats));
@@ -66,18 +68,23 @@ export class TreePush {
   }
 
   private async file(local: string, path: string, stats: Stats): Promise<void> {
-    await pipeline(createReadStream(local), this.sftp.createWriteStream(path));
+    const hash = Date.now() - stats.mtimeMs > SETTLED_MS ? undefined : createHash('sha256');
+    const content = createReadStream(local);
+    const copied = pipeline(content, this.sftp.createWriteStream(path));
+    if (hash !== undefined) content.on('data', (chunk) => hash.update(chunk));
+    await copied;
     const modified = Math.max(0, Math.floor(stats.mtimeMs / 1000));
     const mode = modeOf(stats);
     await this.sftp.setStat(path, { ...this.owner, mode, modified, accessed: modified });
-    if (Date.now() - stats.mtimeMs > SETTLED_MS) this.sent.set(path, stampOf({ size: stats.size, modified, mode }));
+    // A log may have grown since `stats`.
+    this.known.sent.set(path, { stamp: stampOf({ size: content.bytesRead, modified, mode }), digest: hash?.digest('hex') });
   }
 
   private async link(local: string, path: string): Promise<void> {
     const target = await readlink(local);
     await this.sftp.remove(path).catch((error: unknown) => (isMissing(error) ? undefined : Promise.reject(error)));
     await this.sftp.symlink(target, path);
-    this.sent.set(path, target);
+    this.known.sent.set(path, { stamp: target });
   }
 }
 

@@ -51,6 +51,10 @@ incus run ci --lifetime 30m -v .:/src --cwd /src --cache npm:/root/.npm -- npm t
   arity: [1, -1],
   flags: RUN_FLAGS,
   translate: withDockerVolumes,
+  misuseStatus(argv) {
+    const own = argv.includes('--') ? argv.slice(0, argv.indexOf('--')) : argv;
+    return exitStatusOf(resultOf({ error: new Error('Invalid flags') }), own.includes('--detailed-status'));
+  },
   async run(call) {
     const { cli, flags } = call;
     const facts: RunFacts = {};
@@ -78,7 +82,9 @@ async function runJob(call: RunCall, facts: RunFacts): Promise<void> {
   const server = await cli.server(target.remote);
   const client = flags.target === '' ? server : server.useTarget(flags.target);
   const hasFiles = directories.length + copyOut.length > 0;
-  const files = hasFiles ? await (await import('@incus/client/runs/run-files.js')).RunFiles.plan(server, directories, copyOut) : undefined;
+  const files = hasFiles
+    ? await (await import('@incus/client/runs/run-files.js')).RunFiles.plan(server, directories, copyOut, [...volumes, ...caches])
+    : undefined;
   await refusePorts(server, flags.profile ?? []);
   const creation = { ...flags, empty: false, ephemeral: false };
   const asked = await createRequest(client, target.name, creation, {}, true);

@@ -1,18 +1,23 @@
+import { posix } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
 import { because } from '@incus/base/refusal.js';
 import { mendedBy } from '@incus/base/remedy.js';
 import type { RunCache } from '@incus/api/instances/instance-run.js';
+import { validateInstanceConfig } from '@incus/api/instances/instance-config.js';
+import { plannedLifetime } from '@incus/api/instances/lifetime-rules.js';
+import { parseByteSize } from '@incus/api/values/units.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { ApiError } from '@incus/client/api-error.js';
 import { path } from '@incus/client/incus-client.js';
-import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
+import { expand } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../core/access/caller.js';
 import { OwnRequests } from '../../core/http/own-requests.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
@@ -45,8 +50,12 @@ export class RunCaches {
   async attach(caller: Caller, post: InstancesPost): Promise<InstancesPost> {
     const caches = post.x_run?.caches ?? [];
     if (caches.length === 0) return post;
-    const expanded = await this.expand(caller, post);
+    const image = isRemote(post.source) ? undefined : await this.images.find(caller, post.source);
+    const expanded = this.expand(caller, post, post.profiles ?? image?.profiles ?? ['default']);
     checkCaches(caches, expanded.devices);
+    // A volume stays once it exists, because a different job may count on it. So mistakes are refused first.
+    if (image !== undefined) validateInstanceConfig(image.type, post.config, { isExpanded: false });
+    this.store.readNow((view) => plannedLifetime(getProject(view, caller.project).config, post.config));
     const devices = { ...post.devices };
     for (const [index, cache] of caches.entries()) {
       const volume = this.volumeOf(cache, expanded);
@@ -56,14 +65,9 @@ export class RunCaches {
     return { ...post, devices };
   }
 
-  private async expand(caller: Caller, post: InstancesPost): Promise<Pick<InstancesPost, 'config' | 'devices'>> {
-    const image = isRemote(post.source) ? undefined : await this.images.find(caller, post.source);
-    const names = post.profiles ?? image?.profiles ?? ['default'];
-    const layers = [...this.store.readNow((view) => requestedProfiles(view, caller.project, names)), post];
-    return {
-      config: Object.fromEntries(layers.flatMap(({ config }) => Object.entries(config))),
-      devices: Object.fromEntries(layers.flatMap(({ devices }) => Object.entries(devices))),
-    };
+  private expand(caller: Caller, post: InstancesPost, names: readonly string[]): Pick<InstancesPost, 'config' | 'devices'> {
+    const profiles = this.store.readNow((view) => requestedProfiles(view, effectiveProject(view, caller.project, 'profiles'), names));
+    return expand(post, profiles);
   }
 
   private volumeOf(cache: RunCache, { config, devices }: Pick<InstancesPost, 'config' | 'devices'>): CacheVolume {
@@ -110,12 +114,16 @@ export class RunCaches {
 const deviceName = (index: number): string => `run-cache${index}`;
 
 function checkCaches(caches: readonly RunCache[], devices: DevicesMap): void {
-  const paths = new Set(Object.values(devices).flatMap((device) => (device['type'] === 'disk' ? [device['path']] : [])));
-  for (const [index, { name, path: mountPath }] of caches.entries()) {
+  const paths = new Set(
+    Object.values(devices).flatMap((device) => (device['type'] === 'disk' ? [posix.resolve('/', device['path'] ?? '')] : [])),
+  );
+  for (const [index, { name, path: given, size }] of caches.entries()) {
+    const mountPath = posix.resolve('/', given);
     if (!/^\w[\w.-]*$/.test(name)) throw refusal(`Invalid cache name ${quote(name)}: use letters, digits, ".", "_" and "-"`);
-    if (!mountPath.startsWith('/')) throw refusal(`The path of the cache ${quote(name)} must be absolute`);
+    if (!given.startsWith('/')) throw refusal(`The path of the cache ${quote(name)} must be absolute`);
     if (paths.has(mountPath)) throw refusal(`The cache ${quote(name)} has the path ${quote(mountPath)} of a different disk`);
     if (deviceName(index) in devices) throw refusal(`The device name ${quote(deviceName(index))} is reserved for a cache`);
+    if (size !== '') parseByteSize(size);
     paths.add(mountPath);
   }
 }
