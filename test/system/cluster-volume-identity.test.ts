@@ -49,6 +49,7 @@ test('a volume stays on its member when its pool changes, and keeps its ID and s
   ok('storage volume snapshot create local single s');
   ok('storage volume move local/single other/single');
   expect(refused('storage volume move other/single other/single --target m1')).toContain('use --destination-target');
+  expect(refused('storage volume delete other single --target m1')).toContain('is on member "m2"');
   expect(listed('other')).toEqual(['single,m2', 'single/s,m2']);
   ok('storage volume move other/single local/moved --destination-target m1');
   expect([idOf('moved'), listed('local')]).toEqual([id, ['moved,m1', 'moved/s,m1', 'twin,m1']]);

@@ -2,7 +2,6 @@ import type { StorageVolume, StorageVolumeSnapshot } from '@incus/api/storage/st
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
-import { hasStatus } from '@incus/client/api-error.js';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
 import { dryRun, printPlan } from '../transfer/dry-run.js';
@@ -59,7 +58,6 @@ export const move = command({
     if (source!.pool === '') throw new Error('No storage pool for source volume specified');
     if (target!.pool === '') throw new Error('No storage pool for target volume specified');
     const all = { ...flags, 'volume-only': false, refresh: false, 'refresh-exclude-older': false };
-    if (flags.target !== '' && flags['destination-target'] === '') await requireOnTarget(cli, source!, flags.target);
     if (flags['dry-run']) return planMove(await sourceOf(cli, args[0]!, all), await targetOf(cli, args[1]!, all), all);
     const staysThere = source!.remote === target!.remote && source!.pool === target!.pool;
     if (staysThere && flags['destination-target'] === '' && flags['target-project'] === '') {
@@ -82,19 +80,6 @@ function place(cli: Cli, argument: string): Place {
   const { remote, name } = cli.config.parseRemote(argument);
   const [first, rest] = splitOnce(name, '/');
   return name.includes('/') ? { remote, text: name, pool: first, volume: rest } : { remote, text: name, pool: '', volume: name };
-}
-
-/** For an instance or a stack, `--target` names the new member. For a volume it names the present one, as in Incus. */
-async function requireOnTarget(cli: Cli, { remote, pool, volume }: Place, member: string): Promise<void> {
-  const client = await cli.server(remote);
-  if (!(await client.isClustered())) return;
-  try {
-    await client.useTarget(member).get(volumeUrlOf(pool, 'custom', volume));
-  } catch (error) {
-    if (!hasStatus(error, 404)) throw error;
-    const advice = `--target names the member that has the volume. To move it to ${member}, use --destination-target`;
-    throw new Error(`${messageOf(error)}. ${advice}`, { cause: error });
-  }
 }
 
 interface Source {

@@ -17,7 +17,7 @@ import type { Caller } from '../../core/access/caller.js';
 import { demandInProject } from '../../core/access/authorizer.js';
 import { demandVolumeFiles } from '../../core/access/referenced-objects.js';
 import { StoreOf } from '../../core/store.port.js';
-import { checkFree, findVolume } from '../custom-volumes/custom-volumes.js';
+import { checkFree, findVolume, requireOnMember } from '../custom-volumes/custom-volumes.js';
 import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { type NamedVolume, volumeType, type OwnVolume } from '../core/volume-names.js';
@@ -88,7 +88,10 @@ export class VolumeMovePlanner {
   }
 
   private planIn(view: View, caller: Caller, named: NamedVolume, post: StorageVolumePost): VolumeMovePlan {
-    return this.planTo(view, caller, findVolume(view, this.mounts.memberId(view), caller.project, named), post);
+    const memberId = this.mounts.memberId(view);
+    const from = findVolume(view, memberId, caller.project, named);
+    requireOnMember(view, memberId, from);
+    return this.planTo(view, caller, from, post);
   }
 
   /** Plans the move of a volume of any member to a place on this member. @throws Fault */
