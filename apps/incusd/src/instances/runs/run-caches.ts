@@ -1,6 +1,6 @@
 import { posix } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, invalid } from '@incus/base/fault.js';
+import { Fault, invalid, messageOf } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
 import { because } from '@incus/base/refusal.js';
 import { mendedBy } from '@incus/base/remedy.js';
@@ -113,6 +113,14 @@ export class RunCaches {
 
 const deviceName = (index: number): string => `run-cache${index}`;
 
+function checkSize(name: string, size: string): void {
+  try {
+    parseByteSize(size);
+  } catch (error) {
+    throw refusal(`Cannot create the cache ${quote(name)}: ${messageOf(error)}. Give a size such as 5GiB`);
+  }
+}
+
 function checkCaches(caches: readonly RunCache[], devices: DevicesMap): void {
   const paths = new Set(
     Object.values(devices).flatMap((device) => (device['type'] === 'disk' ? [posix.resolve('/', device['path'] ?? '')] : [])),
@@ -123,7 +131,7 @@ function checkCaches(caches: readonly RunCache[], devices: DevicesMap): void {
     if (!given.startsWith('/')) throw refusal(`The path of the cache ${quote(name)} must be absolute`);
     if (paths.has(mountPath)) throw refusal(`The cache ${quote(name)} has the path ${quote(mountPath)} of a different disk`);
     if (deviceName(index) in devices) throw refusal(`The device name ${quote(deviceName(index))} is reserved for a cache`);
-    if (size !== '') parseByteSize(size);
+    if (size !== '') checkSize(name, size);
     paths.add(mountPath);
   }
 }
