@@ -3,7 +3,7 @@ import { hash, X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { type InstanceEgress, refusedService } from '@incus/api/instances/egress.js';
+import { egressEntriesOf, type InstanceEgress, refusedService } from '@incus/api/instances/egress.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { chromium, type Client, CLIENTS } from '../fixtures/egress/clients.js';
 import {
@@ -35,7 +35,7 @@ let internet: MockInternet;
 
 const ok = (line: string): string => daemon.ok(line.split(' '), { client: 'ours' }).trim();
 const refusals = (): string[] =>
-  (JSON.parse(ok('egress box --format json')) as InstanceEgress).refused.map(
+  egressEntriesOf(JSON.parse(ok('egress box --format json')) as InstanceEgress).map(
     (one) => `${one.destination} ${refusedService(one)} ${one.reason}`,
   );
 

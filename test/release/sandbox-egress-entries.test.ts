@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
-import { type InstanceEgress, refusedService } from '@incus/api/instances/egress.js';
+import { egressEntriesOf, type InstanceEgress, refusedService } from '@incus/api/instances/egress.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { INTERNET_ADDRESS, MockInternet } from '../fixtures/mock-internet.js';
@@ -28,7 +28,7 @@ const sh = (key: string, script: string): string =>
 const get = (words: string): string => sh('job', `curl -qfs -m 3 ${words}`);
 const addressOf = (key: string): string => /inet ([\d.]+)/.exec(sh(key, 'ip -4 address show dev eth0'))?.[1] ?? '';
 const stateOf = (): InstanceEgress => JSON.parse(ok('egress job --format json')) as InstanceEgress;
-const refusals = (): string[] => stateOf().refused.map((one) => `${one.destination} ${refusedService(one)} ${one.reason}`);
+const refusals = (): string[] => egressEntriesOf(stateOf()).map((one) => `${one.destination} ${refusedService(one)} ${one.reason}`);
 const untilPage = (words: string, page: string): Promise<void> => until(() => get(words) === page, PATIENCE_MS, `"${page}" from ${words}`);
 const untilEnded = (client: ChildProcess): Promise<void> => until(() => client.exitCode !== null, PATIENCE_MS, 'a connection to end');
 

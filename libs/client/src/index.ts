@@ -43,7 +43,7 @@ export type { InstanceState } from '@incus/api/instances/instance-state.js';
 export type { Lifetime } from '@incus/api/instances/lifetime.js';
 export type { Network } from '@incus/api/networks/network.js';
 export type { EndedOperation, Operation } from '@incus/api/server/operation.js';
-export type { EgressReason, EgressRefusal, InstanceEgress } from '@incus/api/instances/egress.js';
+export type { EgressCause, EgressEntry, EgressReason, EgressRefusal, InstanceEgress } from '@incus/api/instances/egress.js';
 export type { EgressReport } from './resources/instance-egress.js';
 export type { Profile } from '@incus/api/projects/profile.js';
 export type { Project } from '@incus/api/projects/project.js';

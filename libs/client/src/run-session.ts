@@ -1,10 +1,10 @@
-import { EGRESS_REASONS, type EgressReason, type InstanceEgress, refusedService } from '@incus/api/instances/egress.js';
+import { EGRESS_REASONS, type EgressCause, egressEntriesOf, type InstanceEgress, refusedService } from '@incus/api/instances/egress.js';
 import { RUN_EXTENSION, type RunMessage, type RunReport, type RunRequest } from '@incus/api/instances/instance-run.js';
 import type { IncusClient } from './incus-client.js';
 
 const NAMED_REFUSALS_MAX = 10;
 /** The list allows these, so no further entry would help. */
-const FAILURES: readonly EgressReason[] = ['unresolved', 'dns-failed', 'server-refused', 'unreachable', 'no-instance'];
+const FAILURES: readonly EgressCause[] = ['unresolved', 'dns-failed', 'server-refused', 'unreachable', 'no-instance'];
 
 /** For a run whose command has failed. */
 export async function warnOfRefusals({ options }: IncusClient, read: () => Promise<InstanceEgress>): Promise<void> {
@@ -12,7 +12,8 @@ export async function warnOfRefusals({ options }: IncusClient, read: () => Promi
   // The command's result counts even if the caller may not see the refusals.
   const [state] = await Promise.allSettled([read()]);
   if (state.status === 'rejected') return;
-  const { error, refused: all } = state.value;
+  const { error } = state.value;
+  const all = egressEntriesOf(state.value);
   const refused = all.filter(({ reason }) => !FAILURES.includes(reason));
   const named = refused.slice(0, NAMED_REFUSALS_MAX).map((one) => `${one.destination} (${refusedService(one)})`);
   const rest = refused.length > named.length ? ` and ${refused.length - named.length} more` : '';

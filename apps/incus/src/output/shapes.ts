@@ -124,7 +124,7 @@ export const SHAPES = {
   InstanceSnapshot:
     '<InstanceSnapshotPut> architecture:s config:{}s created_at:t description:s? devices:{}{}s ephemeral:b expanded_config:{}s? expanded_devices:{}{}s? last_used_at:t name:s profiles:[]s stateful:b size:i',
   InstanceStatePut: 'action:s timeout:i force:b stateful:b',
-  InstanceEgress: 'limited:b allowed:[]s beyond_project:[]s error:s refused:[]EgressRefusal dropped_packets:i',
+  InstanceEgress: 'limited:b allowed:[]s beyond_project:[]s error:s refused:[]EgressRefusal failed:[]EgressRefusal? dropped_packets:i',
   EgressRefusal: 'destination:s protocol:s port:i reason:s count:i last_at:t',
   InstanceState:
     'status:s status_code:i disk:{}InstanceStateDisk memory:InstanceStateMemory network:{}InstanceStateNetwork pid:i processes:i cpu:InstanceStateCPU started_at:t os_info:*InstanceStateOSInfo x_health:*InstanceHealth?',

@@ -7,7 +7,7 @@ import { type HistoryOptions, Operations } from './operations.js';
 const PAGE_SIZE = 1_000;
 
 export interface EgressReport extends InstanceEgress {
-  /** Set if the instance no longer exists. Only `refused` is known then. */
+  /** Set if the instance no longer exists. Only `refused` and `failed` are known then. */
   readonly deleted_at?: string;
 }
 
@@ -26,8 +26,9 @@ async function fromHistory(operations: Operations, name: string, options?: Histo
   const page = await operations.history({ ...options, limit: PAGE_SIZE, status: 'success' });
   for (const { metadata, updated_at: deleted_at } of page) {
     const past = pastEgressIn(metadata);
-    if (past?.instance === name)
-      return { limited: true, allowed: [], beyond_project: [], error: '', dropped_packets: 0, refused: past.refused, deleted_at };
+    if (past?.instance !== name) continue;
+    const { instance: _instance, ...lists } = past;
+    return { limited: true, allowed: [], beyond_project: [], error: '', dropped_packets: 0, ...lists, deleted_at };
   }
   return page.length < PAGE_SIZE ? undefined : fromHistory(operations, name, { ...options, before: page.at(-1) });
 }

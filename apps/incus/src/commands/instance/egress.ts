@@ -1,4 +1,4 @@
-import { EGRESS_REASONS, type EgressRefusal, refusedService } from '@incus/api/instances/egress.js';
+import { EGRESS_REASONS, type EgressEntry, egressEntriesOf, refusedService } from '@incus/api/instances/egress.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { Instances } from '@incus/client/resources/instances.js';
 import { command } from '../../cli/command.js';
@@ -9,7 +9,7 @@ import { printErrorLine, printLine } from '../../output/stdio.js';
 
 const HEADER = ['REFUSED', 'PORT', 'REASON', 'COUNT', 'LAST'];
 
-const rowOf = (refusal: EgressRefusal): string[] => [
+const rowOf = (refusal: EgressEntry): string[] => [
   refusal.destination,
   refusedService(refusal),
   EGRESS_REASONS[refusal.reason] ?? refusal.reason,
@@ -30,6 +30,7 @@ The list is the key egress.allow of the instance, a profile or the project.`,
   async run({ cli, args, flags }) {
     const { client, name } = await cli.resource(args[0] ?? '');
     const state = await new Instances(client).egress(name);
+    const entries = egressEntriesOf(state);
     if (state.error !== '') printErrorLine(`Warning: ${state.error}`);
     if (flags.format === 'table') {
       if (!state.limited) return printLine(`Instance ${quote(name)} has no egress list. To limit it, set egress.allow`);
@@ -37,8 +38,8 @@ The list is the key egress.allow of the instance, a profile or the project.`,
       else printLine(`Allowed: ${state.allowed.join(', ') || 'nothing'}`);
       if (state.beyond_project.length > 0) printLine(`Beyond the project's list: ${state.beyond_project.join(', ')}`);
       if (state.dropped_packets > 0) printLine(`Dropped packets to neighbours or by IPv6: ${state.dropped_packets}`);
-      if (state.refused.length === 0) return printLine('No name or address was refused');
+      if (entries.length === 0) return printLine('No name or address was refused');
     }
-    printListing(flags.format, { header: HEADER, rows: state.refused.map(rowOf), raw: state, type: 'InstanceEgress' });
+    printListing(flags.format, { header: HEADER, rows: entries.map(rowOf), raw: state, type: 'InstanceEgress' });
   },
 });

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { EgressRefusal, InstanceEgress, PastEgress } from '@incus/api/instances/egress.js';
+import { type EgressEntry, egressListsOf, type InstanceEgress, type PastEgress } from '@incus/api/instances/egress.js';
 import { allowsEgress, effectiveEgress, EGRESS_KEY, formatEgressRule, parseEgressList } from '@incus/api/instances/egress-config.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { hasEgressList, networkOfNic } from '@incus/db/repositories/networks/egress.repository.js';
@@ -39,7 +39,7 @@ export class EgressService {
       beyond_project: beyond.map(formatEgressRule),
       error: this.reconciler.problemOf(instance) || (allowed === undefined ? '' : this.gateway.problem),
       dropped_packets: await this.gateway.driver.droppedPackets(instanceKey(project, name)),
-      refused,
+      ...egressListsOf(refused),
     };
   }
 
@@ -51,19 +51,19 @@ export class EgressService {
       project: instance.project,
       resources: resourcesOf(instance),
       run: async (operation) => {
-        const refused = (await this.refusedOf(instance)).slice(0, KEPT_MAX);
-        operation.updateMetadata({ x_egress: { instance: instance.name, refused } satisfies PastEgress });
+        const lists = egressListsOf((await this.refusedOf(instance)).slice(0, KEPT_MAX));
+        operation.updateMetadata({ x_egress: { instance: instance.name, ...lists } satisfies PastEgress });
       },
     }).done;
   }
 
-  private async refusedOf(instance: InstanceRecord): Promise<EgressRefusal[]> {
+  private async refusedOf(instance: InstanceRecord): Promise<EgressEntry[]> {
     const refused = await this.refusals.of(instanceKey(instance.project, instance.name));
     return this.withoutSearches(instance, refused).sort((a, b) => b.last_at.localeCompare(a.last_at));
   }
 
   /** A guest repeats a failed lookup below each of its search domains. */
-  private withoutSearches({ project, expandedDevices }: InstanceRecord, refused: readonly EgressRefusal[]): EgressRefusal[] {
+  private withoutSearches({ project, expandedDevices }: InstanceRecord, refused: readonly EgressEntry[]): EgressEntry[] {
     const domains = devicesOfType(expandedDevices, 'nic')
       .map(([, nic]) => this.store.readNow((view) => networkOfNic(view, project, nic))?.config['dns.domain'] || 'incus')
       .flatMap((domain) => [domain, `${project}.${domain}`]);

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
-import type { EgressRefusal } from '@incus/api/instances/egress.js';
+import type { EgressEntry } from '@incus/api/instances/egress.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
 import { readRecord, writeRecord } from '@incus/drivers/host/files/record-file.js';
 import { rm } from '@incus/drivers/host/lanes/files.js';
@@ -24,7 +24,7 @@ export class RefusalRecords implements GuestObserver {
     gateway.driver.observer = this;
   }
 
-  async of(instanceKey: string): Promise<EgressRefusal[]> {
+  async of(instanceKey: string): Promise<EgressEntry[]> {
     const { driver } = this.gateway;
     const guests = await driver.guestsOf(instanceKey);
     if (guests.length === 0) return this.saved(instanceKey);
@@ -47,8 +47,8 @@ export class RefusalRecords implements GuestObserver {
     }
   }
 
-  private async saved(instanceKey: string): Promise<EgressRefusal[]> {
-    return (await readRecord<EgressRefusal[]>(this.fileOf(instanceKey))) ?? [];
+  private async saved(instanceKey: string): Promise<EgressEntry[]> {
+    return (await readRecord<EgressEntry[]>(this.fileOf(instanceKey))) ?? [];
   }
 
   private fileOf(instanceKey: string): string {

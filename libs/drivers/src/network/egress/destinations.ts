@@ -1,5 +1,5 @@
 /** Whether a guest may connect to an address. Every connection passes this before it is dialled, and after each change. */
-import type { EgressReason } from '@incus/api/instances/egress.js';
+import type { EgressCause } from '@incus/api/instances/egress.js';
 import { allowsEgress, egressKindOf, type EgressRule } from '@incus/api/instances/egress-config.js';
 import { contains, type IpInterface, parseIp, parseSubnet } from '../addresses/ip-address.js';
 import { NEVER_REACHED, routerOf, STAND_INS } from '../config/egress-spec.js';
@@ -30,7 +30,7 @@ export const isPrivate = ({ ownSubnets }: GatewayState, address: string): boolea
   isWithin(PRIVATE, address) || isWithin(ownSubnets, address);
 
 /** @returns Undefined if the guest may connect. The caller has made sure that the address belongs to the name. */
-export function refusalOf(state: GatewayState, guest: ServedGuest, destination: Destination): EgressReason | undefined {
+export function refusalOf(state: GatewayState, guest: ServedGuest, destination: Destination): EgressCause | undefined {
   const { name, port, address } = destination;
   if (!allowsEgress(guest.allow, destination)) return 'not-allowed';
   if (egressKindOf(name) === 'instance') {

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import type { EgressRefusal } from '@incus/api/instances/egress.js';
+import type { EgressEntry } from '@incus/api/instances/egress.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
@@ -107,7 +107,7 @@ export class EgressGateway {
     });
   }
 
-  async refusals(guest: EgressGuest, nowMs: number): Promise<EgressRefusal[]> {
+  async refusals(guest: EgressGuest, nowMs: number): Promise<EgressEntry[]> {
     return [...this.resolver.refusals(guest), ...(await this.resolver.withNames(guest, await refusedAddresses(guest, nowMs)))];
   }
 

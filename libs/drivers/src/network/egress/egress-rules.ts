@@ -1,5 +1,5 @@
 /** The firewall rules of a NIC with an allow list. They name its port, so they can be written before that exists. */
-import type { EgressRefusal } from '@incus/api/instances/egress.js';
+import type { EgressEntry } from '@incus/api/instances/egress.js';
 import { type EgressKind, egressKindOf, type EgressRule } from '@incus/api/instances/egress-config.js';
 import { messageOf } from '@incus/base/fault.js';
 import { listNft } from '../../host/network/nft.js';
@@ -189,7 +189,7 @@ const listSet = (set: readonly string[]): ReturnType<typeof listNft> =>
   });
 
 /** The direct addresses that the guest has tried within the last hour. */
-export async function refusedAddresses(guest: EgressGuest, nowMs: number): Promise<EgressRefusal[]> {
+export async function refusedAddresses(guest: EgressGuest, nowMs: number): Promise<EgressEntry[]> {
   const sets = FAMILIES.flatMap((family) => Object.keys(REFUSAL_SETS).map((part) => ['set', family, NFT_TABLE, nameOf(guest, part)]));
   const listed = (await Promise.all(sets.map(listSet))).flat();
   const elements = listed.flatMap(({ set }) => (set as { readonly elem?: { readonly elem: CountedElement }[] } | undefined)?.elem ?? []);

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { EGRESS_REASONS, type EgressReason, type EgressRefusal } from '@incus/api/instances/egress.js';
+import { EGRESS_REASONS, type EgressCause, type EgressEntry } from '@incus/api/instances/egress.js';
 import { allowsEgress } from '@incus/api/instances/egress-config.js';
 import { Fault, ON_THIS_HOST } from '@incus/base/fault.js';
 import { readSmallFile } from '../../host/files/if-present.js';
@@ -69,7 +69,7 @@ export class GatewayResolver {
     return this.process.stop();
   }
 
-  refusals({ id }: EgressGuest): EgressRefusal[] {
+  refusals({ id }: EgressGuest): EgressEntry[] {
     const records = (readSmallFile(this.path(`${id}.refused`)) ?? '').matchAll(/^(\d+) (\d{11}) (\S+) (\d+) (\S+)/gm);
     return [...records]
       .filter(([, , , reason = '']) => Object.hasOwn(EGRESS_REASONS, reason))
@@ -77,14 +77,14 @@ export class GatewayResolver {
         destination,
         protocol: port === '0' ? 'dns' : 'tcp',
         port: Number(port),
-        reason: reason as EgressReason,
+        reason: reason as EgressCause,
         count: Number(count),
         last_at: new Date(Number(seconds) * 1_000).toISOString(),
       }));
   }
 
   /** The firewall knows only addresses. A refused port of a name that the guest has looked up is shown with that name. */
-  async withNames(guest: EgressGuest, refusals: readonly EgressRefusal[]): Promise<readonly EgressRefusal[]> {
+  async withNames(guest: EgressGuest, refusals: readonly EgressEntry[]): Promise<readonly EgressEntry[]> {
     if (refusals.length === 0 || this.applied === undefined || (await this.process.find()) === undefined) return refusals;
     const { names = {} } = await this.ask({ do: 'names', guest: guest.id });
     return refusals.map((refusal) => {

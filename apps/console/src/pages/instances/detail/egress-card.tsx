@@ -1,6 +1,13 @@
 import { Pencil, ShieldCheck } from 'lucide-react';
 import type { ReactNode } from 'react';
-import { EGRESS_EXTENSION, EGRESS_REASONS, type EgressRefusal, type InstanceEgress, refusedService } from '@incus/api/instances/egress.js';
+import {
+  EGRESS_EXTENSION,
+  EGRESS_REASONS,
+  type EgressEntry,
+  egressEntriesOf,
+  type InstanceEgress,
+  refusedService,
+} from '@incus/api/instances/egress.js';
 import { EGRESS_KEY } from '@incus/api/instances/egress-config.js';
 import { useApi } from '../../../api/queries.js';
 import { useSession } from '../../../api/session.js';
@@ -33,6 +40,7 @@ export function EgressCard({ instance, may }: TabProps): ReactNode {
       Edit
     </Button>
   );
+  const entries = egressEntriesOf(egress);
   const facts = {
     Allowed: egress.allowed.join(', ') || 'Nothing',
     "Beyond the project's list": egress.beyond_project.length > 0 && egress.beyond_project.join(', '),
@@ -44,12 +52,12 @@ export function EgressCard({ instance, may }: TabProps): ReactNode {
       <Card title="Outgoing connections" actions={edit}>
         <Facts facts={facts} />
       </Card>
-      {(isRunning(instance) || egress.refused.length > 0) && <Refusals refused={egress.refused} />}
+      {(isRunning(instance) || entries.length > 0) && <Refusals refused={entries} />}
     </>
   );
 }
 
-const Refusals = ({ refused }: { readonly refused: readonly EgressRefusal[] }): ReactNode => (
+const Refusals = ({ refused }: { readonly refused: readonly EgressEntry[] }): ReactNode => (
   <Card title="Refused connections" isFlush>
     <Table
       label="Refused connections"

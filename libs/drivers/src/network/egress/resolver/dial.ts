@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
-import type { EgressReason } from '@incus/api/instances/egress.js';
+import type { EgressCause } from '@incus/api/instances/egress.js';
 import { allowsEgress, egressKindOf, type EgressRule, isWildcardName } from '@incus/api/instances/egress-config.js';
 import { routerOf } from '../../config/egress-spec.js';
 import { isPrivate, refusalOf } from '../destinations.js';
@@ -21,7 +21,7 @@ export interface Upstream {
 }
 
 export interface Refusal {
-  readonly reason: EgressReason;
+  readonly reason: EgressCause;
   readonly name: string;
 }
 

@@ -1,5 +1,5 @@
 import { closeSync, openSync, readFileSync, writeSync } from 'node:fs';
-import type { EgressReason } from '@incus/api/instances/egress.js';
+import type { EgressCause } from '@incus/api/instances/egress.js';
 import { complain } from './complain.js';
 
 const RECORDS_MAX = 200;
@@ -21,7 +21,7 @@ export class RefusalLog {
   constructor(private readonly path: string) {}
 
   /** @param port 0 for a lookup. */
-  count(reason: EgressReason, port: number, name: string): void {
+  count(reason: EgressCause, port: number, name: string): void {
     const shown = name.slice(0, NAME_LENGTH_MAX).replace(/[^\w.*@-]/g, '?');
     try {
       this.write(`${reason} ${port} ${shown || '-'}`);
