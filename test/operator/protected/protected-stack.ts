@@ -78,7 +78,6 @@ export class ProtectedStack {
   async send(command: string, input?: string): Promise<string> {
     this.script.push(`${this.via}: incus ${command}`);
     const { status, stdout, stderr } = await this.cluster.run(this.via, command, input);
-    if (status !== 0) throw new Error(`incus ${command}: ${stderr.trim()}`);
     if (stderr !== '')
       this.script.push(
         ...stderr
@@ -86,6 +85,7 @@ export class ProtectedStack {
           .split('\n')
           .map((line) => `  ${line}`),
       );
+    if (status !== 0) throw new Error(`incus ${command}: ${stderr.trim()}`);
     return stdout + stderr;
   }
 

@@ -4,7 +4,7 @@ import type { BackupJob } from '@incus/api/storage/backup-repository.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { NetworkForward } from '@incus/api/networks/network-forward.js';
 import type { ApplyPlan } from '@incus/api/server/apply.js';
-import type { Stack } from '@incus/api/server/stack.js';
+import { type Stack, SERVICE_KEY, type StackLayout } from '@incus/api/server/stack.js';
 import type { Warning } from '@incus/api/server/warning.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { putOwnContent, readServerContent } from '@incus/db/transfer/member-content.js';
@@ -75,6 +75,16 @@ test('a service that is added, renamed or created again has the keys of its stac
   await done('DELETE', `${STACK}?volumes=true`);
   await apply('cache');
   expect(await policy()).toEqual({});
+});
+
+test('only a label that an apply has written makes the client place the services', async () => {
+  const isPlacedByServer = async (): Promise<boolean> =>
+    (await slice.ok<StackLayout>('GET', '/1.0/x-stack-layouts/shop')).places_services === true;
+  await done('POST', '/1.0/x-apply', shop(['shop-web'], { [SERVICE_KEY]: 'web' }));
+  await slice.ok('PATCH', '/1.0/instances/shop-web', { config: { 'placement.label': 'shop' } });
+  expect(await isPlacedByServer()).toBe(true);
+  await done('POST', '/1.0/x-apply', shop(['shop-web'], { [SERVICE_KEY]: 'web', 'placement.label': 'shop' }));
+  expect(await isPlacedByServer()).toBe(false);
 });
 
 test('the keys of a stack are no reason to restart a service that changes', async () => {

@@ -3,7 +3,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
 import { EXIT_STATUS_KEY, isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
 import { isRestrictedProject, listed } from '@incus/api/projects/project-restrictions.js';
-import { APPLY_KEYS, bareObject } from '@incus/api/server/apply.js';
+import { APPLY_KEYS, bareObject, urlOfMark } from '@incus/api/server/apply.js';
 import { STACK_SET_PREFIX, type Stack, type StackLayout, type StackService } from '@incus/api/server/stack.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -78,7 +78,8 @@ export class StacksService {
       const objects = objectsOfStacks(view, markPrefix(caller.project, STACK_SET_PREFIX + name), KINDS);
       const earlier = services.flatMap(({ instance }) => (instance.config['oci.init'] ? [] : [serviceNameOf(instance)]));
       // An apply would remove the keys that an earlier client has written, and restart the services for that.
-      const hasWrittenPlace = services.some(({ instance }) => instance.config['placement.label']?.startsWith(name.slice(0, 56)));
+      const { written } = findStack(view, caller.project, STACK_SET_PREFIX + name) ?? {};
+      const hasWrittenPlace = services.some(({ instance }) => hasAppliedLabel(instance.config, name, written));
       const layout = {
         own_networks: reason === '',
         reason,
@@ -173,6 +174,12 @@ function serviceOf({ instance }: Service, state: InstanceState | undefined, prox
     ports: devicesOfType(expandedDevices, 'proxy').map(([, { listen, connect = '' }]) => `${listen} -> ${connect.split(':').at(-1)}`),
     ...(urls.length > 0 && { urls }),
   };
+}
+
+/** A rename writes the label of the stack too, but no apply removes that one. */
+function hasAppliedLabel(config: ConfigMap, stack: string, written: StackRecord['written'] = {}): boolean {
+  const applied = written[urlOfMark(config[APPLY_KEYS.set])]?.config;
+  return config['placement.label']?.startsWith(stack.slice(0, 56)) === true && applied?.includes('placement.label') !== false;
 }
 
 const endOf = (config: ConfigMap, exit: string): string =>
