@@ -6,7 +6,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 
-/** Whoever may change one of these can make a container privileged. */
+/** An operator of a project, an instance or a profile can make a container privileged. */
 const CONFIGURING_TYPES: readonly string[] = ['project', 'instance', 'profile'];
 
 /** One warning for each new role whose holder can become root of the servers. That `admin` of the server can is no surprise. */

@@ -109,7 +109,7 @@ export class ReadyReconciler {
     }
   }
 
-  /** Deletes the instances that nobody wants, or whose room is needed. It does not wait for a boot to end. */
+  /** Deletes the instances that this member should no longer keep, or that exceed the project's limits, also during their boot. */
   private giveWay(): void {
     const isUnwanted = (entry: Entry | undefined, name = ''): boolean =>
       entry === undefined || entry.count === 0 || this.rooms.of(entry.project).surplus.has(name);
@@ -170,7 +170,8 @@ export class ReadyReconciler {
     if (origin.obstacle !== undefined) throw new Fault('precondition', origin.obstacle);
     const lacking = this.rooms.of(entry.project).lackingFor({ ...origin, name: '', type: image.type });
     if (lacking !== undefined) throw invalid(`The project's limit of ${lacking} leaves no room`);
-    const boot: Entry['boot'] = (entry.boot = { unwanted: new AbortController() });
+    const boot: Entry['boot'] = { unwanted: new AbortController() };
+    entry.boot = boot;
     const { signal } = boot.unwanted;
     let held: HeldInstance | undefined;
     try {

@@ -50,7 +50,8 @@ export function requireProjectRules(view: View, name: string, attempted: string,
   const { instances = [], profile, volume, exportBytes = 0 } = change;
   // One that is kept ready gives way afterwards: see `ReadyRoom`.
   const counted = { ...change, instances: instances.filter((one) => one.before === undefined || !isKeptReady(one.before.config)) };
-  const [before, after] = [side(counted, 'before'), side(counted, 'after')];
+  const before = side(counted, 'before');
+  const after = side(counted, 'after');
   const replaced = new Set(before.instances.map((instance) => instance.name));
   // Restrictions judge everything in the project. Limits need the other instances only for a sum that grows.
   const needsAll = isRestrictedProject(project.config) || addsToSums(project, before, after);
