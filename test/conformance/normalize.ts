@@ -58,7 +58,7 @@ const MACHINE = new Set([
 ]);
 
 /** Our version and the remedy of an error, which stock has no fields for. */
-export const OWN_FIELDS = new Set(['x_release', 'x_code', 'x_field', 'x_actions']);
+export const OWN_FIELDS = new Set(['x_release', 'x_code', 'x_field', 'x_actions', 'x_last_end']);
 
 const UUID = /[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/g;
 const HASH = /(?<![0-9a-f])[0-9a-f]{64}(?![0-9a-f])/g;

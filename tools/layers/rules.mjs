@@ -36,8 +36,8 @@ const orders = {
   'apps/incusd/src/monitoring/notifications': 'channels',
   'apps/incusd/src/cluster': 'log members groups join peers recovery upgrade acme evacuation reboots',
   'apps/incusd/src/identity': 'certificates groups oidc openfga tokens browser audit',
-  'apps/incusd/src/instances': `drivers images core oci id-maps devices admission spec placement guest health-checks listing ports lifecycle update
-    create logs rebuild exports imports snapshots in-place migration startup recover access console exec files metadata nbd disk-views nvram
+  'apps/incusd/src/instances': `drivers images core oci id-maps devices admission spec placement guest health-checks ends listing ports lifecycle
+    update create logs rebuild exports imports snapshots in-place migration startup recover access console exec files metadata nbd disk-views nvram
     forks debug egress publish lifetime runs guest-api`,
   'apps/incusd/src/instances/devices': 'host disk nic proxy tpm',
   'apps/incusd/src/networks': `core state rules watches integrations mesh listeners reconcile ovn address-sets acls forwards load-balancers peers

@@ -1,5 +1,6 @@
 import type { Access } from '@incus/api/access/access.js';
 import type { InstanceFull } from '@incus/api/instances/instance.js';
+import { ENDS_EXTENSION, type InstanceEnds } from '@incus/api/instances/instance-end.js';
 import type { InstanceHealth, InstanceState } from '@incus/api/instances/instance-state.js';
 import type { Resources } from '@incus/api/host/resources.js';
 import type { Server } from '@incus/api/server/server.js';
@@ -23,6 +24,7 @@ import { ROUTES_KEY } from '@incus/api/ingress/route-config.js';
 import type { Route } from '@incus/api/ingress/route.js';
 import { messageOf } from '@incus/base/fault.js';
 import { lifetimeText } from './instance/lifetime-text.js';
+import { endsText, reasonText } from './instance/ends-text.js';
 
 export const info = command({
   name: 'info',
@@ -37,6 +39,7 @@ incus info [<remote>:] [--resources]
   flags: {
     'show-access': boolFlag("Show the instance's access list"),
     'show-log': textFlag("Show the instance's recent log entries, or the named log file", { bare: 'default' }),
+    'show-stops': boolFlag('Show only why the instance stopped or restarted, also after its deletion'),
     'show-sensitive': onFlag("Show the server's secret settings, certificate and API extensions"),
     resources: boolFlag('Show the resources available to the server'),
     target: textFlag('Cluster member name'),
@@ -50,6 +53,10 @@ incus info [<remote>:] [--resources]
       return;
     }
     if (flags.target !== '') throw new Error('--target cannot be used with instances');
+    if (flags['show-stops']) {
+      await client.requireExtension(ENDS_EXTENSION);
+      return print((await stopsText(client, name)).trimStart() || 'No stop is recorded\n');
+    }
     await instanceInfo(client, name, logChoice(flags['show-log']));
   },
 });
@@ -103,6 +110,9 @@ async function instanceInfo(client: IncusClient, name: string, log: string): Pro
   print(headText(instance, type, clustered) + todoText(instance));
   if (instance.config[ROUTES_KEY])
     print(await routesText(client, name).catch((error: unknown) => `\nRoutes: unknown (${messageOf(error)})\n`));
+  // The state is unknown while the instance's member is offline.
+  if (instance.state?.x_last_end !== undefined || (instance.state === null && (await client.hasExtension(ENDS_EXTENSION))))
+    print(await stopsText(client, name).catch((error: unknown) => `\nRecent stops: unknown (${messageOf(error)})\n`));
   if (instance.state !== null && instance.state.pid !== 0) print(stateText(instance.state));
   print(snapshotsText(instance) + backupsText(instance));
   if (log === '') return;
@@ -119,6 +129,7 @@ function headText(instance: InstanceFull, type: string, clustered: boolean): str
   let out = line(0, 'Name', instance.name);
   out += line(0, 'Description', instance.description);
   out += line(0, 'Status', instance.status.toUpperCase());
+  if (!running && instance.state?.x_last_end) out += reasonText(instance.state.x_last_end);
   if (instance.state?.x_problem) out += line(0, 'Problem', instance.state.x_problem);
   out += line(0, 'Type', `${type}${isApplication(instance.config) ? ' (application)' : ''}${instance.ephemeral ? ' (ephemeral)' : ''}`);
   out += line(0, 'Architecture', instance.architecture);
@@ -136,6 +147,10 @@ async function routesText(client: IncusClient, instance: string): Promise<string
   const { value } = await client.get<Route[]>('/1.0/x-routes', { query: { instance } });
   const portOf = ({ backends }: Route): number | undefined => backends.find((one) => one.instance === instance)?.port;
   return `\nRoutes:\n${value.map((route) => line(1, route.url, `port ${portOf(route)}, ${route.status.toUpperCase()}`)).join('')}`;
+}
+
+async function stopsText(client: IncusClient, name: string): Promise<string> {
+  return endsText((await client.get<InstanceEnds>(path`/1.0/x-instance-ends/${name}`)).value);
 }
 
 function todoText({ name, project, config }: InstanceFull): string {

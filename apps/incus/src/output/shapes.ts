@@ -96,7 +96,7 @@ export const SHAPES = {
   Stack:
     'id:i name:s project:s status:s proxy_off:b? services:[]StackService volumes:[]s networks:[]s checkpoint:*StackCheckpoint revisions:[]StackRevision',
   StackRevision: 'revision:i created_at:s author:s restores:i has_source:b',
-  StackService: 'name:s instance:s image:s status:s health:s location:s ports:[]s urls:[]s?',
+  StackService: 'name:s instance:s image:s status:s health:s location:s ports:[]s urls:[]s? last_end:*InstanceEnd?',
   StackCheckpoint: 'snapshot:s created_at:s added:[]s',
   InstanceCopy: 'member:s status:s taken_at:*s age_seconds:*i sent_bytes:i duration_seconds:f error:s',
   Protection: 'type:s name:s project:s pool:s location:s failover:FailoverProtection restores:[]RestoreProtection',
@@ -127,7 +127,9 @@ export const SHAPES = {
   InstanceEgress: 'limited:b allowed:[]s beyond_project:[]s error:s refused:[]EgressRefusal failed:[]EgressRefusal? dropped_packets:i',
   EgressRefusal: 'destination:s protocol:s port:i reason:s count:i last_at:t',
   InstanceState:
-    'status:s status_code:i disk:{}InstanceStateDisk memory:InstanceStateMemory network:{}InstanceStateNetwork pid:i processes:i cpu:InstanceStateCPU started_at:t os_info:*InstanceStateOSInfo x_health:*InstanceHealth?',
+    'status:s status_code:i disk:{}InstanceStateDisk memory:InstanceStateMemory network:{}InstanceStateNetwork pid:i processes:i cpu:InstanceStateCPU started_at:t os_info:*InstanceStateOSInfo x_health:*InstanceHealth? x_last_end:*InstanceEnd?',
+  InstanceEnd:
+    'at:s reason:s action:s location:s? by:s? exit_status:*i? oom_kills:i? memory_limit:s? detail:s? restarts:i failed:b summary:s message:s advice:s? command:s?',
   InstanceHealth: 'status:s since:t failures:i last_check:*InstanceHealthResult',
   InstanceHealthResult: 'at:t duration_ms:i passed:b message:s output:s',
   InstanceStateDisk: 'usage:i total:i',

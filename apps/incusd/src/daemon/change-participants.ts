@@ -5,6 +5,7 @@ import { instanceDevices } from '../instances/devices/devices.participant.js';
 import { InstanceDevices } from '../instances/devices/instance-devices.js';
 import { EgressService } from '../instances/egress/egress.service.js';
 import { egressRefusals } from '../instances/egress/refusals.participant.js';
+import { ENDS } from '../instances/ends/ends.participant.js';
 import { EXPORTS } from '../instances/exports/exports.participant.js';
 import { InstanceLogs } from '../instances/logs/instance-logs.js';
 import { instanceLogs } from '../instances/logs/logs.participant.js';
@@ -32,6 +33,7 @@ export const changeParticipants = (nest: INestApplication): Participant[] => [
   instanceDevices(nest.get(InstanceDevices)),
   egressRefusals(nest.get(EgressService)),
   instanceLogs(nest.get(InstanceLogs)),
+  ENDS,
   MESH_PORTS,
   ROUTES,
   ROUTE_BACKENDS,

@@ -16,7 +16,8 @@ import { Settings } from '../core/config/settings.js';
 import { EvacuationModule } from '../cluster/evacuation/evacuation.module.js';
 import { type EventHub, EventHubOf } from '../core/events/event-hub.js';
 import { AuditModule } from '../identity/audit/audit.module.js';
-import { type AuditTrail, AuditTrailOf } from '../identity/audit/audit-trail.js';
+import type { AuditTrail } from '../identity/audit/audit-trail.js';
+import { AuditorOf } from '../core/http/auditor.port.js';
 import { GuestApiModule } from '../instances/guest-api/guest-api.module.js';
 import { Upgrades, UpgradesOf } from '../core/http/upgrades.js';
 import { ProtectionModule } from '../protection/protection.module.js';
@@ -107,7 +108,7 @@ export class FoundationModule {
       { provide: MemberLogsOf.token, useValue: foundation.logs },
       { provide: TrustStore.token, useValue: foundation.trust },
       { provide: LoginsOf.token, useValue: foundation.logins },
-      { provide: AuditTrailOf.token, useValue: foundation.auditor },
+      { provide: AuditorOf.token, useValue: foundation.auditor },
       { provide: DiskReserveOf.token, useValue: foundation.reserve },
       OwnInstances,
       ClusterInstances,

@@ -3,7 +3,8 @@ import { within } from '@incus/base/within.js';
 import type { Store } from '@incus/db/store/store.js';
 import { FailedJoinSweeper } from '../cluster/join/failed-joins.js';
 import { OpenFgaTuples } from '../identity/openfga/openfga-tuples.service.js';
-import { type AuditTrail, AuditTrailOf } from '../identity/audit/audit-trail.js';
+import type { AuditTrail } from '../identity/audit/audit-trail.js';
+import { AuditorOf } from '../core/http/auditor.port.js';
 import { AcmeRenewal } from '../cluster/acme/acme-renewal.js';
 import { RouteCertificatesReconciler } from '../ingress/certificates/certificates.reconciler.js';
 import { AuditWebhook } from '../identity/audit/audit-webhook.service.js';
@@ -152,6 +153,7 @@ import { StartOrder } from '../cluster/evacuation/start-order.js';
 import { BootOrder } from '../instances/startup/boot-order.js';
 import { SharedNetworkRestarts } from '../instances/lifecycle/shared-network-restarts.js';
 import { UpdateGates } from '../instances/ports/update-gates.js';
+import { EndRecorder } from '../instances/ends/end-recorder.js';
 
 /** For the rebalancer to undo a move that the stop has cancelled. */
 const CANCELLED_MOVE_MS = 20_000;
@@ -205,7 +207,8 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     { start: () => registerUpgrades(nest) },
     { start: () => nest.get(OwnRequests).serve(handlers.request) },
     { stop: () => nest.get<TrustedClock>(TrustedClockOf.token).stop() },
-    nest.get<AuditTrail>(AuditTrailOf.token),
+    nest.get<AuditTrail>(AuditorOf.token),
+    nest.get(EndRecorder),
     { stop: () => nest.get(DaemonMetrics).close() },
     new IdleHeap(log),
     nest.get(EnvironmentService),

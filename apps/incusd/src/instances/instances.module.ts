@@ -44,6 +44,10 @@ import { DetachedCommandsService } from './exec/detached-commands.service.js';
 import { ExecController } from './exec/exec.controller.js';
 import { ExecService } from './exec/exec.service.js';
 import { BackendReporter } from './health-checks/backend-reporter.js';
+import { EndRecorder } from './ends/end-recorder.js';
+import { EndedGuests } from './ends/ended-guests.js';
+import { FailedEnds } from './ends/failed-ends.js';
+import { InstanceEndsController } from './ends/instance-ends.controller.js';
 import { HealthMonitor } from './health-checks/health-monitor.js';
 import { PolicyRestarts } from './lifecycle/policy-restarts.js';
 import { StartRetries } from './lifecycle/start-retries.js';
@@ -264,6 +268,7 @@ import { UpdateGates } from './ports/update-gates.js';
     InstanceFilesController,
     LogsController,
     OutputController,
+    InstanceEndsController,
     InstanceSnapshotsController,
     InstanceExportsController,
     InstanceMetadataController,
@@ -420,6 +425,9 @@ import { UpdateGates } from './ports/update-gates.js';
     RemotePower,
     PowerQueue,
     StopRecords,
+    EndedGuests,
+    EndRecorder,
+    FailedEnds,
     GuestBoot,
     HostPreparation,
     StartChecks,
@@ -464,6 +472,7 @@ import { UpdateGates } from './ports/update-gates.js';
     { provide: ProfileUsers.token, useExisting: InstanceProfileUsers },
   ],
   exports: [
+    FailedEnds,
     RunDrain,
     InstanceNeeds,
     LiveUpdate,

@@ -144,4 +144,6 @@ export const OWN: readonly string[] = [
   'x_pinned_tokens',
   // `caches` of `x_run`, and `report` in the metadata of a run that has ended.
   'x_run_jobs',
+  // `/1.0/x-instance-ends/NAME`, and `x_last_end` in the state of an instance.
+  'x_instance_ends',
 ];

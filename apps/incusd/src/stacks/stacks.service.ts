@@ -34,6 +34,7 @@ import { type Peers, PeersOf } from '../core/member/peers.js';
 import { stackDataOf } from './stack-data.js';
 import { sharedNetworkOf } from './shared-network.js';
 import { chosenRoutesOf, proxyPortsOf } from './stack-routes.js';
+import { isAutomaticRestart } from '../instances/core/end-cause.js';
 
 type States = (service: Service) => Promise<InstanceState | undefined>;
 
@@ -164,6 +165,8 @@ function serviceOf({ instance }: Service, state: InstanceState | undefined, prox
   const { name, config, location, expandedDevices } = instance;
   const exit = state?.status === 'Stopped' ? config[EXIT_STATUS_KEY] : undefined;
   const urls = parseRoutes(config[ROUTES_KEY]).map((route) => routeUrl(route, proxy));
+  const end = state?.x_last_end;
+  const isEndShown = end !== undefined && (state?.status === 'Stopped' || isAutomaticRestart(end));
   return {
     name: serviceNameOf(instance),
     instance: name,
@@ -173,6 +176,7 @@ function serviceOf({ instance }: Service, state: InstanceState | undefined, prox
     health: state?.x_health?.status ?? '',
     ports: devicesOfType(expandedDevices, 'proxy').map(([, { listen, connect = '' }]) => `${listen} -> ${connect.split(':').at(-1)}`),
     ...(urls.length > 0 && { urls }),
+    ...(isEndShown && { last_end: end }),
   };
 }
 

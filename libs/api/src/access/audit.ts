@@ -11,7 +11,8 @@ export interface AuditEntry {
   address: string;
   /**
    * Of the request. `SFTP`: files were opened for writing; `DONE`: an operation ended; `PRUNE`: older records were removed;
-   * `DROPPED`: refused requests of the user were only counted.
+   * `DROPPED`: refused requests of the user were only counted. `AUTO-STOP`, `AUTO-RESTART` and `AUTO-DELETE`: the daemon did that
+   * to the instance in `path`, for the reason in `objects`.
    */
   method: string;
   /** Without its query, which may hold secrets. */

@@ -1,5 +1,7 @@
 /** `/1.0/instances/{name}/state`. Sizes in bytes, times in nanoseconds. Fields are in the order of the contract. */
 
+import type { InstanceEnd } from './instance-end.js';
+
 /** `PUT /1.0/instances/{name}/state`. */
 export interface InstanceStatePut {
   action: string;
@@ -27,6 +29,8 @@ export interface InstanceState {
   x_problem?: string;
   /** Not of Incus. Absent unless the instance runs and has a health check. Extension `x_health_checks`. */
   x_health?: InstanceHealth;
+  /** Not of Incus. Why it last stopped or restarted. Extension `x_instance_ends`. */
+  x_last_end?: InstanceEnd;
 }
 
 export interface InstanceHealth {

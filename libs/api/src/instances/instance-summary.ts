@@ -12,6 +12,8 @@ export interface InstanceSummary {
   status: string;
   /** Absent unless it runs and has a health check. */
   health?: InstanceHealth['status'];
+  /** Of a stopped instance whose last end was a failure, such as `Out of memory`. */
+  failure?: string;
   location: string;
   description: string;
   /** `image.description`, or else `image.os` and `image.release`. */

@@ -4,6 +4,7 @@ import type { Instance } from '../instances/instance.js';
 import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 import type { StackRevision } from './stack-source.js';
 import type { StackData } from './stack-data.js';
+import type { InstanceEnd } from '../instances/instance-end.js';
 
 export const STACKS_EXTENSION = 'x_stacks';
 export const STACK_COMMANDS_EXTENSION = 'x_stack_commands';
@@ -40,6 +41,8 @@ export interface StackService {
   readonly ports: readonly string[];
   /** Of its routes. Absent without any. */
   readonly urls?: readonly string[];
+  /** Why it last stopped. Of a running service, only if it was restarted automatically then. */
+  readonly last_end?: InstanceEnd;
 }
 
 /** The state before an update. */

@@ -40,6 +40,10 @@ CREATE TABLE nodes_survivors (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, nod
   last_term INTEGER NOT NULL, commit_index INTEGER NOT NULL, UNIQUE (node_id), FOREIGN KEY (node_id) REFERENCES nodes (id) ON DELETE CASCADE);
 CREATE TABLE replicas_keys (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, replica_id INTEGER NOT NULL, config TEXT NOT NULL,
   UNIQUE (replica_id), FOREIGN KEY (replica_id) REFERENCES replicas (id) ON DELETE CASCADE);
+CREATE TABLE instances_ends (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, instance_id INTEGER NOT NULL, ends TEXT NOT NULL,
+  output TEXT NOT NULL, UNIQUE (instance_id), FOREIGN KEY (instance_id) REFERENCES instances (id) ON DELETE CASCADE);
+CREATE TABLE instances_deletions (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, project_id INTEGER NOT NULL, name TEXT NOT NULL,
+  ends TEXT NOT NULL, output TEXT NOT NULL, UNIQUE (project_id, name), FOREIGN KEY (project_id) REFERENCES projects (id) ON DELETE CASCADE);
 ALTER TABLE instances_failovers ADD COLUMN earlier_image TEXT;
 `,
   sqlWhenFrom: keptDefaults(26),

@@ -30,6 +30,8 @@ const STAYS = [
   'certificates_projects',
   'certificates_tokens_projects',
   'images_charges',
+  'instances_deletions',
+  'instances_ends',
   'instances_failovers',
   'instances_moves',
   'lease_exemptions',

@@ -7,6 +7,7 @@
  * listens it ends at once. After a reboot it fails on purpose, which keeps LXC from starting the instance by itself:
  * the daemon starts it again with its current configuration, and LXC 5 would do so without the root's id map.
  * "drain" (lxc.hook.stop) waits until the supervisor of intercepted calls and output.c have ended, so that LXC can remove the cgroups.
+ * Before that it copies the counters of memory kills, which go with the cgroups.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -134,6 +135,23 @@ static void await_helper(const char *run_dir, const char *key, const char *name)
 		poll(&(struct pollfd){ .fd = helper.pidfd, .events = POLLIN }, 1, DRAIN_WAIT_MS);
 }
 
+/* Best effort: without the copy, the daemon reports the end without naming the memory. */
+static void keep_memory_events(const char *run_dir, const char *key)
+{
+	char path[4096], source[4096], events[1024];
+	int fd;
+
+	snprintf(path, sizeof(path), "%s/%s/memory-events.source", run_dir, key);
+	if (read_file(path, source, sizeof(source)) <= 0 || read_file(source, events, sizeof(events)) <= 0)
+		return;
+	snprintf(path, sizeof(path), "%s/%s/memory-events", run_dir, key);
+	fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
+	if (fd < 0 || dprintf(fd, "%s", events) < 0)
+		complain("hook: write %s: %s", path, strerror(errno));
+	if (fd >= 0)
+		close(fd);
+}
+
 int command_hook(int argc, char **argv)
 {
 	const char *target = getenv("LXC_TARGET");
@@ -146,6 +164,7 @@ int command_hook(int argc, char **argv)
 	if (strcmp(argv[4], "start") == 0)
 		return record_start(argv[2], argv[3]);
 	if (strcmp(argv[4], "drain") == 0) {
+		keep_memory_events(argv[2], argv[3]);
 		await_helper(argv[2], argv[3], "intercept");
 		await_helper(argv[2], argv[3], "output");
 		return 0;

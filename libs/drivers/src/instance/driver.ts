@@ -46,7 +46,7 @@ export interface FreezeOptions {
 /** The events that a driver reports to the daemon. */
 export interface DriverEvents {
   /** The guest has ended without a shutdown, and neither the driver nor the fence has killed it. `stopped` follows. */
-  crashed?(ref: InstanceRef, cause: string): void;
+  crashed?(ref: InstanceRef, cause: string, exitStatus?: number): void;
   /**
    * The instance ended by itself or was stopped; its processes are gone, its host side not yet cleaned up.
    * `reboot`: it asked to be started again.

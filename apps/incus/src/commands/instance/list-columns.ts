@@ -8,6 +8,7 @@ import { byBytes } from '../../output/go-text.js';
 import { binarySize, parseSize } from '../../output/sizes.js';
 import { isInstanceConfigKey } from '../../input/config-keys.js';
 import { isApplication } from '@incus/api/instances/oci-config.js';
+import { endBrief } from './ends-text.js';
 import { lifetimeText } from './lifetime-text.js';
 
 export type ListedInstance = InstanceFull & { readonly remote?: string; readonly x_image_update?: ImageUpdate | undefined };
@@ -94,6 +95,7 @@ const COLUMNS: Readonly<Record<string, InstanceColumn>> = {
   t: { name: 'TYPE', show: typeText },
   u: { name: 'CPU USAGE', needs: 'state', show: (it) => positive(it, it.state?.cpu.usage, (value) => `${Math.floor(value / 1e9)}s`) },
   U: { name: 'STARTED AT', needs: 'state', show: (it) => localDateOrEmpty(it.state?.started_at) },
+  w: { name: 'LAST STOP', needs: 'state', show: (it) => endBrief(it.state?.x_last_end) },
 };
 const LOCATION: InstanceColumn = { name: 'LOCATION', show: (it) => it.location };
 

@@ -42,6 +42,7 @@ The -c option takes letters and, separated by commas, custom columns. Letters:
   t - Type (persistent or ephemeral)
   u - CPU usage (in seconds)
   U - Started date
+  w - Why it last stopped or restarted
 
 With "--format csv,raw", the columns D and m are in bytes.
 

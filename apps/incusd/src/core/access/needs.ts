@@ -93,6 +93,8 @@ export function needOf(method: string, path: readonly string[], reads: boolean):
       return reads
         ? { entitlement: 'can_view', type: 'instance', name: '', isList, isFiltered: isList }
         : { entitlement: 'can_edit', type: 'instance', name: '' };
+    case 'x-instance-ends':
+      return reads ? { entitlement: 'can_view', type: 'instance', name } : EVERYTHING;
     case 'x-replication':
       return { entitlement: reads ? 'can_view' : 'can_edit', type: 'instance', name, isList, isFiltered: isList };
     case 'x-usage':

@@ -5,6 +5,7 @@ import type { DiskFault } from '@incus/drivers/host/disks/disk-faults.js';
 import type { MeshProbe } from '@incus/drivers/network/mesh/mesh-probes.js';
 import type { LogCertificate, LogServiceState } from '@incus/cluster/ports/replicated-log.js';
 import type { ApplyFailure } from './apply-failures.js';
+import type { InstanceEnd } from '@incus/api/instances/instance-end.js';
 
 /** The outcome of a measurement that may hang. */
 export type Probed<T> =
@@ -51,6 +52,14 @@ export interface InstanceTrouble {
   readonly state: 'stopped' | 'failing';
   /** Set if it is stopped because its command has failed. */
   readonly exitStatus?: number;
+  /** Set if it is stopped after a failure. */
+  readonly failure?: RecentFailure;
+}
+
+export interface RecentFailure {
+  readonly project: string;
+  readonly name: string;
+  readonly end: InstanceEnd;
 }
 
 /** An instance or a custom volume that lacks a scheduled snapshot. */
@@ -73,6 +82,8 @@ export interface UnreadInstance {
 
 /** The objects on one member. Reading them writes nothing and asks no other member. */
 export interface WorkloadFacts {
+  /** Crash loops and memory kills of instances that are not in `instances`. Absent before 0.5.0. */
+  readonly recentFailures?: readonly RecentFailure[];
   readonly pools: readonly PoolFacts[];
   /** Absent before 0.4.0. */
   readonly stalls?: readonly StallFacts[];

@@ -9,12 +9,11 @@ import type { Store } from '@incus/db/store/store.js';
 import type { Caller } from '../../core/access/caller.js';
 import { clock } from '../../core/clock.js';
 import { auditNoteOf } from '../../core/http/audit-notes.js';
-import type { Auditor } from '../../core/http/auditor.port.js';
+import { type Auditor, type OwnAction, ownEntry } from '../../core/http/auditor.port.js';
 import type { Log } from '../../core/log.js';
 import { Loop } from '../../core/loop.js';
 import { isBetweenMembers } from '../../core/member/internal-calls.js';
 import type { Operation } from '../../core/operations/operation.js';
-import { port } from '../../core/port.js';
 import { bounded, boundedObjects } from './bounded-entry.js';
 import type { AuditJournal } from './journal.js';
 import { RefusalLimit } from './refusal-limit.js';
@@ -116,6 +115,11 @@ export class AuditTrail implements Auditor {
     this.put({ ...this.entryOf(caller, protocol.toUpperCase(), path), status: 101 }, true);
   }
 
+  acted(action: OwnAction): void {
+    const { memberName, store } = this.options;
+    this.put(ownEntry(action, { at: clock.timestamp(), member: memberName(), revision: store.revision }), true);
+  }
+
   /** Stores what there is. */
   async stop(): Promise<void> {
     await this.storing.stop();
@@ -197,20 +201,19 @@ export class AuditTrail implements Auditor {
   /** @returns Whether it removed any record. */
   private pruneSome(kept: AuditRetention, leftCount: number): Promise<boolean> {
     const { store, memberName } = this.options;
-    const by = { at: clock.timestamp(), member: memberName(), user: '', protocol: 'cluster', address: '' };
+    const by = { at: clock.timestamp(), member: memberName() };
     const key = this.nextKey();
     return store.transaction(async (tx) => {
       const excess = countAudit(tx) - leftCount;
       // One more makes room for the record of this removal.
       const last = excess > 0 ? pruneAudit(tx, kept, Math.min(PRUNED_MAX, excess + 1)) : undefined;
       if (last === undefined) return false;
-      const what = { method: 'PRUNE', path: '/1.0/x-audit', project: '', status: 200, objects: [`${last.id}:${last.hash}`], operation: '' };
-      appendAudit(tx, new Map([[key, { ...by, ...what, revision: tx.revision }]]));
+      const what = { method: 'PRUNE', path: '/1.0/x-audit', project: '', objects: [`${last.id}:${last.hash}`] };
+      appendAudit(tx, new Map([[key, ownEntry(what, { ...by, revision: tx.revision })]]));
       return true;
     });
   }
 }
-export const AuditTrailOf = port('AuditTrail');
 
 /** Members ask each other for parts of what somebody asked one of them: that is recorded there. */
 const isChange = (request: FastifyRequest): boolean =>

@@ -12,6 +12,7 @@ import { OrderedLocks } from '../../core/changes/ordered-locks.js';
 import { clock } from '../../core/clock.js';
 import { type InstanceDrivers, InstanceDriversOf } from '../drivers/instance-drivers.port.js';
 import { type DiskReader, NbdLock } from '../../core/changes/nbd-lock.js';
+import { PendingEnds } from './pending-ends.js';
 import { RunningExports } from './running-exports.js';
 import type { Trial } from './trial.js';
 import { Journal } from '../../core/changes/journal.js';
@@ -123,6 +124,7 @@ export class InstanceRuntime {
   /** Forks of VMs that still have their parent's machine ID. */
   readonly awaitingIdentity = new Set<number>();
   readonly exports = new RunningExports();
+  readonly ends = new PendingEnds();
   private readonly listeners = new Set<(id: number) => void>();
   private readonly thawListeners: ((id: number) => void)[] = [];
   private readonly pendingMoves = new Set<{ readonly id: number; readonly toMember: string | undefined }>();

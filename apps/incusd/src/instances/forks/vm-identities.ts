@@ -78,7 +78,7 @@ export class VmIdentities {
       .then(() => this.runScript(fork, signal))
       .then(() => undefined, publicMessageOf);
     this.runtime.awaitingIdentity.delete(fork.id);
-    const record: StopRecord = { caller, event: 'instance-stopped', keepsEphemeral: true };
+    const record: StopRecord = { caller, reason: 'requested', event: 'instance-stopped', keepsEphemeral: true };
     await this.queue.run(fork, { activity: 'stop', graceMs: 0, record }, async () => {
       if (this.runtime.isRunning(fork.id)) await this.stops.stopWithin(this.current(fork), 0, record);
       await setTrigger('copy');

@@ -14,7 +14,7 @@ import { InstanceStartService } from './instance-start.service.js';
 import { InstanceStopService } from './instance-stop.service.js';
 import { PolicyRestarts } from './policy-restarts.js';
 import { actionOf, isDoneByKill, timeoutMsOf, waitsForGuest } from './power-actions.js';
-import { PowerQueue, type QueueOptions } from './power-queue.js';
+import { PowerQueue } from './power-queue.js';
 
 /** Applies a power action to an instance: waits for the lock, then calls the service for that action. */
 @Injectable()
@@ -33,11 +33,11 @@ export class InstancePowerService {
   async apply(caller: Caller | undefined, given: InstanceRecord, put: InstanceStatePut, signal: AbortSignal): Promise<void> {
     const action = actionOf(put);
     const how = { force: put.force, timeoutMs: timeoutMsOf(put), signal };
-    const options: QueueOptions = {
+    const options = {
       activity: action === 'unfreeze' ? 'freeze' : action,
       graceMs: put.force && (action === 'stop' || action === 'restart') ? 0 : undefined,
-      record: { caller, event: 'instance-stopped' },
-    };
+      record: { caller, reason: 'requested', event: 'instance-stopped' },
+    } as const;
     // Checked before the wait for the lock, because the request that has the lock may hang as well.
     if (waitsForGuest(put) && this.problems.blocksShutdown(given.id)) await this.problems.resumeForShutdown(given);
     await this.queue.run(given, options, async (interrupted) => {
@@ -73,7 +73,7 @@ export class InstancePowerService {
 
   /** For the daemon's own starts. It succeeds if a different start has taken the lock first. */
   async ensureRunning(caller: Caller | undefined, given: InstanceRecord, signal: AbortSignal, isStateful = false): Promise<void> {
-    await this.queue.run(given, { activity: 'start', graceMs: undefined, record: { caller, event: 'instance-stopped' } }, async () => {
+    await this.queue.run(given, { activity: 'start' }, async () => {
       const instance = await this.queue.settled(given);
       if (!this.runtime.isRunning(instance.id)) await this.start(caller, instance, signal, isStateful);
     });

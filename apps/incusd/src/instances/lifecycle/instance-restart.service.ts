@@ -25,7 +25,7 @@ export class InstanceRestartService {
   /** Ends the guest, if it runs, and starts it. `how.signal` applies only to the stop. */
   async restart(caller: Caller | undefined, instance: InstanceRecord, how: StopOptions): Promise<void> {
     refuseProtectedStart(instance);
-    if (this.runtime.isRunning(instance.id)) await this.stops.interrupt(instance, how);
+    if (this.runtime.isRunning(instance.id)) await this.stops.interrupt(instance, how, { caller, reason: 'requested' });
     await this.starts.start(caller, instance, this.operations.untilDrained(), { event: 'instance-restarted' });
   }
 

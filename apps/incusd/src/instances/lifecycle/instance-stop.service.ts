@@ -4,6 +4,7 @@ import { because } from '@incus/base/refusal.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../core/access/caller.js';
 import { END_REPORT_MS, InstanceRuntime } from '../core/instance-runtime.js';
+import type { EndCause } from '../core/end-cause.js';
 import { GuestProblems } from '../guest/guest-problems.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
@@ -39,7 +40,12 @@ export class InstanceStopService {
   stop(caller: Caller | undefined, instance: InstanceRecord, how: StopOptions, isDoomed = false): Promise<void> {
     return this.whileStopping(instance, async () => {
       await this.endGuest(instance, how);
-      await this.records.record(instance, { caller, event: how.force ? 'instance-stopped' : 'instance-shutdown', isDoomed });
+      await this.records.record(instance, {
+        caller,
+        reason: 'requested',
+        event: how.force ? 'instance-stopped' : 'instance-shutdown',
+        isDoomed,
+      });
     });
   }
 
@@ -54,19 +60,19 @@ export class InstanceStopService {
   /** Saves the guest's state, ends it and records the stop. On failure the guest keeps running. */
   async stopStateful(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void> {
     await this.save(instance, signal);
-    await this.records.record(instance, { caller, event: 'instance-stopped' });
+    await this.records.record(instance, { caller, reason: 'requested', event: 'instance-stopped' });
   }
 
-  /** Ends a guest that is about to be started again. The stop is not recorded, so after a crash the next daemon starts it. */
-  async interrupt(instance: InstanceRecord, how: StopOptions): Promise<void> {
+  /** Ends a guest that is about to be started again. Its power state stays RUNNING, so after a crash the next daemon starts it. */
+  async interrupt(instance: InstanceRecord, how: StopOptions, cause: EndCause): Promise<void> {
     await this.end(instance, how);
-    await this.records.release(instance);
+    await this.records.release(instance, { ...cause, isRestart: true });
   }
 
   /** As {@link interrupt}. The guest is killed unless it shuts down within `graceMs`. */
-  async interruptWithin(instance: InstanceRecord, graceMs: number): Promise<void> {
+  async interruptWithin(instance: InstanceRecord, graceMs: number, cause: EndCause): Promise<void> {
     await this.whileStopping(instance, () => this.endWithin(instance, graceMs));
-    await this.records.release(instance);
+    await this.records.release(instance, { ...cause, isRestart: true });
   }
 
   /** Ends the guest. The caller records the stop. */

@@ -28,7 +28,7 @@ export class MaintenancePower {
   async stopForHost(instance: InstanceRecord): Promise<void> {
     const action = instance.expandedConfig['boot.host_shutdown_action'];
     const graceMs = action === 'force-stop' ? 0 : hostShutdownMs(instance);
-    const record: StopRecord = { caller: undefined, event: 'instance-shutdown', startsAgain: true };
+    const record: StopRecord = { caller: undefined, reason: 'host-shutdown', event: 'instance-shutdown', startsAgain: true };
     await this.queue.run(instance, { activity: 'stop', graceMs, record }, async () => {
       if (!this.runtime.isRunning(instance.id)) return;
       if (action === 'stateful-stop' && !this.runtime.isFailing(instance.id))
@@ -47,7 +47,7 @@ export class MaintenancePower {
    * @param graceMs Time for a clean shutdown before the kill; 0 kills at once.
    */
   async stopToMove(caller: Caller | undefined, given: InstanceRecord, graceMs: number): Promise<void> {
-    const record: StopRecord = { caller, event: 'instance-shutdown', startsAgain: true };
+    const record: StopRecord = { caller, reason: 'move', event: 'instance-shutdown', startsAgain: true };
     await this.queue.run(given, { activity: 'stop', graceMs, record }, async () => {
       const instance = await this.queue.current(given);
       if (!this.runtime.isRunning(instance.id)) return;
@@ -62,7 +62,7 @@ export class MaintenancePower {
       const instance = await this.queue.current(given);
       if (!this.runtime.isRunning(instance.id)) return;
       await this.stops.save(instance, signal);
-      await this.records.record(instance, { caller, event: 'instance-stopped', startsAgain: true });
+      await this.records.record(instance, { caller, reason: 'move', event: 'instance-stopped', startsAgain: true });
     });
   }
 

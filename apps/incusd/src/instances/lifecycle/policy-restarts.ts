@@ -14,6 +14,7 @@ import { WarningsService } from '../../core/warnings/warnings.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { isStartProtected } from '../core/security-keys.js';
 import { isMeantToRun } from '../core/meant-to-run.js';
+import type { EndCause } from '../core/end-cause.js';
 import { InstanceRestartService } from './instance-restart.service.js';
 import { PowerQueue } from './power-queue.js';
 import { type StopRecord, StopRecords } from './stop-records.js';
@@ -74,12 +75,12 @@ export class PolicyRestarts {
   }
 
   /** Records that a guest ended without a stop request, and schedules a restart if its policy asks for one. */
-  async afterEnd(instance: InstanceRecord, policy: RestartPolicy, end: RunEnd): Promise<void> {
-    const next = nextRestart(policy, this.restarts.get(instance.id), end);
+  async afterEnd(instance: InstanceRecord, policy: RestartPolicy, cause: EndCause, ranMs: number): Promise<void> {
+    const next = nextRestart(policy, this.restarts.get(instance.id), { exitStatus: cause.exit_status, ranMs });
     const startsAgain = next !== undefined && !isStartProtected(instance);
     if (startsAgain) this.plan(instance, next);
     else this.forget(instance.id);
-    const how = { caller: undefined, event: 'instance-shutdown', exitStatus: end.exitStatus } as const;
+    const how = { ...cause, event: 'instance-shutdown', isRestart: startsAgain } as const;
     await this.records.record(instance, { ...how, startsAgain, keepsEphemeral: next !== undefined });
   }
 
@@ -135,8 +136,7 @@ export class PolicyRestarts {
 
   private restart(given: InstanceRecord, planned: Restarts): Promise<void> {
     const { id } = given;
-    const record = { caller: undefined, event: 'instance-stopped' } as const;
-    return this.queue.run(given, { activity: 'restart', graceMs: undefined, record }, async () => {
+    return this.queue.run(given, { activity: 'restart' }, async () => {
       if (this.isStopped || this.restarts.get(id) !== planned) return;
       const instance = await this.queue.current(given);
       if (!this.isWanted(id)) return this.giveUp(instance);
@@ -173,8 +173,8 @@ export class PolicyRestarts {
     this.forget(instance.id);
     if (this.runtime.isRunning(instance.id) || this.thisMember.isEvacuated || !isMeantToRun(instance)) return;
     const status = instance.config[EXIT_STATUS_KEY];
-    const exitStatus = status ? Number(status) : undefined;
-    await this.records.record(instance, { caller: undefined, event: 'instance-stopped', keepsEphemeral: true, exitStatus });
+    const cause: EndCause = { reason: 'restart-abandoned', caller: undefined, ...(status && { exit_status: Number(status) }) };
+    await this.records.record(instance, { ...cause, event: 'instance-stopped', keepsEphemeral: true });
   }
 
   private isWanted(id: number): boolean {

@@ -12,12 +12,15 @@ import { PowerMachine, type WaitingRequest } from './power-machine.js';
 import type { RequestEvent } from './power-state.js';
 import type { StopRecord } from './stop-records.js';
 
-export interface QueueOptions {
+interface KillingOptions {
   readonly activity: Activity;
   /** How long the request waits behind a clean shutdown or a hung guest before it kills the guest. Undefined: it never kills. */
   readonly graceMs: number | undefined;
   readonly record: StopRecord;
 }
+
+/** Work that never kills needs no record. */
+export type QueueOptions = KillingOptions | { readonly activity: Activity; readonly graceMs?: undefined; readonly record?: undefined };
 
 /** Queues power requests for an instance's lock, and kills the guest for those that are overdue. */
 @Injectable()
@@ -40,6 +43,8 @@ export class PowerQueue {
     work: (interrupted: Activity | undefined) => Promise<void>,
   ): Promise<void> {
     const { id } = instance;
+    if (record === undefined)
+      return this.runtime.exclusive(id, activity, () => this.machine.untilCleanedUp(id).then(() => work(undefined)));
     const request: WaitingRequest = { instance, record };
     const timer = graceMs === undefined ? undefined : clock.after(graceMs, () => this.send(id, { kind: 'grace-expired', request }));
     const endWait = (): void => {

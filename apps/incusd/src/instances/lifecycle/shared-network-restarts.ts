@@ -93,12 +93,12 @@ export class SharedNetworkRestarts {
   }
 
   private restart(given: InstanceRecord, ownerId: number): Promise<void> {
-    const record = { caller: undefined, event: 'instance-stopped' } as const;
-    return this.queue.run(given, { activity: 'restart', graceMs: undefined, record }, async () => {
+    return this.queue.run(given, { activity: 'restart' }, async () => {
       const instance = await this.queue.current(given);
       if (!this.needsRestart(instance, ownerId) || this.runtime.isFrozen(instance.id)) return;
       this.interrupted.add(instance.id);
-      if (this.runtime.isRunning(instance.id)) await this.stops.interruptWithin(instance, ownStopMs(instance));
+      if (this.runtime.isRunning(instance.id))
+        await this.stops.interruptWithin(instance, ownStopMs(instance), { reason: 'shared-network', caller: undefined });
       this.runtime.awaitingOthers.add(instance.id);
       await this.restarts.restartAutomatically(instance);
     });

@@ -61,8 +61,7 @@ export class StartRetries {
   }
 
   private retry(given: InstanceRecord): Promise<void> {
-    const record = { caller: undefined, event: 'instance-stopped' } as const;
-    return this.queue.run(given, { activity: 'restart', graceMs: undefined, record }, async () => {
+    return this.queue.run(given, { activity: 'restart' }, async () => {
       const instance = await this.queue.current(given);
       if (this.isStopped) return;
       if (this.isWanted(instance.id)) await this.restarts.restart(undefined, instance, KILL);

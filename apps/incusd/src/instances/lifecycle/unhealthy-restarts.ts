@@ -55,12 +55,12 @@ export class UnhealthyRestarts {
   }
 
   private restart(given: InstanceRecord): Promise<void> {
-    const record = { caller: undefined, event: 'instance-stopped' } as const;
-    return this.queue.run(given, { activity: 'restart', graceMs: undefined, record }, async () => {
+    return this.queue.run(given, { activity: 'restart' }, async () => {
       const instance = await this.queue.current(given);
       if (!this.needsRestart(instance)) return;
+      const detail = this.monitor.of(instance.id)?.last_check?.message ?? '';
       try {
-        await this.stops.interruptWithin(instance, ownStopMs(instance));
+        await this.stops.interruptWithin(instance, ownStopMs(instance), { reason: 'unhealthy', caller: undefined, detail });
         await this.starts.begin(instance);
       } finally {
         this.backOff.note(instance.id, clock.nowMs());

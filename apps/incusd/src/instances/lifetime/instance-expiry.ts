@@ -16,7 +16,7 @@ export type EndReason = 'expired' | 'run-ended';
 
 /** For a guest whose data stays, and for a shutdown that holds the lock. */
 const SHUTDOWN_MS = 30_000;
-const RECORD: StopRecord = { caller: undefined, event: 'instance-stopped', keepsEphemeral: true };
+const RECORD: StopRecord = { caller: undefined, reason: 'expired', event: 'instance-stopped', keepsEphemeral: true };
 
 /** Stops or deletes an instance at its deadline, or after its run. */
 @Injectable()
@@ -43,10 +43,11 @@ export class InstanceExpiry {
       const isProtected = isTrue(instance.expandedConfig['security.protection.delete']);
       const isDoomed = !isProtected && (reason === 'run-ended' || lifetimeOf(instance.config)?.action === 'delete');
       if (reason === 'expired') await this.markExpired(instance, isDoomed ? 'delete' : 'stop');
-      if (this.runtime.isRunning(instance.id)) await this.stops.stopWithin(instance, isDoomed ? 0 : SHUTDOWN_MS, { ...RECORD, isDoomed });
+      if (this.runtime.isRunning(instance.id))
+        await this.stops.stopWithin(instance, isDoomed ? 0 : SHUTDOWN_MS, { ...RECORD, reason, isDoomed });
       if (isDoomed) {
         await this.runtime.requireUnread(instance.id);
-        await this.deletes.removeLocked(undefined, instance, reason);
+        await this.deletes.removeLocked(instance, { reason, caller: undefined });
       } else if (reason === 'run-ended') {
         await this.store.transaction(async (tx) => patchInstanceConfig(tx, instance.id, { [LIFETIME_KEYS.holder]: '' }));
       }

@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { tagsOf } from '@incus/api/instances/annotations.js';
+import type { EndFacts } from '@incus/api/instances/instance-end.js';
 import type { InstanceSummary } from '@incus/api/instances/instance-summary.js';
 import { quote } from '@incus/api/values/go-text.js';
 import {
@@ -7,6 +8,7 @@ import {
   listInstanceSummaries,
   listNamedSummaries,
 } from '@incus/db/repositories/instances/instance-summaries.repository.js';
+import { listLastEnds } from '@incus/db/repositories/instances/instance-ends.repository.js';
 import { listInstanceIds } from '@incus/db/repositories/instances/instances.repository.js';
 import { PolledSlices } from '@incus/db/store/remembered.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -15,6 +17,8 @@ import { sees } from '../../core/access/rights.js';
 import { inTurns } from '../../core/sliced-read.js';
 import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
+import { isFailure } from '../core/end-cause.js';
+import { renderEnd } from '../ends/end-texts.js';
 import { HealthMonitor } from '../health-checks/health-monitor.js';
 import { ASKED_TOGETHER, RemoteInstances, type RemoteStates, UNANSWERED } from './remote-instances.service.js';
 
@@ -23,6 +27,9 @@ const BUDGET_MS = 2_000;
 
 type Health = Pick<InstanceSummary, 'health'>;
 const healthOf = ({ health }: Health): Health => (health === undefined ? {} : { health });
+
+const failureOf = (end: EndFacts | undefined): Pick<InstanceSummary, 'failure'> =>
+  end !== undefined && isFailure(end) ? { failure: renderEnd(end).summary } : {};
 
 /** `GET /1.0/x-instances`. */
 @Injectable()
@@ -65,12 +72,16 @@ export class InstanceSummaries {
   }
 
   private render(records: readonly InstanceSummaryRecord[], remote: RemoteStates): InstanceSummary[] {
+    const statusOf = (record: InstanceSummaryRecord): string => (remote.get(record.id) ?? this.runtime.status(record)).status;
+    const stopped = records.filter((record) => statusOf(record) === 'Stopped').map(({ id }) => id);
+    const ends = this.store.readNow((view) => listLastEnds(view, stopped));
     return records.map((record) => ({
       name: record.name,
       project: record.project,
       type: record.type,
-      status: (remote.get(record.id) ?? this.runtime.status(record)).status,
+      status: statusOf(record),
       ...healthOf(remote.get(record.id) ?? this.health.briefOf(record.id)),
+      ...failureOf(ends.get(record.id)),
       location: record.location,
       description: record.description,
       image: record.image,

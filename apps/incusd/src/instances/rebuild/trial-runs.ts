@@ -42,7 +42,8 @@ export class TrialRuns {
 
   /** Also the new version gets a clean shutdown: it may have written to volumes that the old one needs. */
   async stop(instance: InstanceRecord): Promise<void> {
-    if (this.runtime.isRunning(instance.id)) await this.stops.interruptWithin(this.runtime.asRun(instance), ownStopMs(instance));
+    if (this.runtime.isRunning(instance.id))
+      await this.stops.interruptWithin(this.runtime.asRun(instance), ownStopMs(instance), { reason: 'update', caller: undefined });
     await this.machine.untilCleanedUp(instance.id);
   }
 

@@ -5,8 +5,10 @@ import { isApplication } from '@incus/api/instances/oci-config.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { canMeasure } from '@incus/drivers/instance/capabilities/measuring.js';
 import { Log } from '../../core/log.js';
-import { InstanceRuntime } from '../core/instance-runtime.js';
+import { END_REPORT_MS, InstanceRuntime } from '../core/instance-runtime.js';
+import { EndRecorder } from '../ends/end-recorder.js';
 import { applicationProcess } from '../exec/application-exec.js';
+import { PowerMachine } from '../lifecycle/power-machine.js';
 import { PowerQueue } from '../lifecycle/power-queue.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import type { HeldInstance } from './run-instances.js';
@@ -28,6 +30,8 @@ export class RunReports {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(PowerQueue) private readonly power: PowerQueue,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(EndRecorder) private readonly ends: EndRecorder,
+    @Inject(PowerMachine) private readonly machine: PowerMachine,
     @Log private readonly log: Log,
   ) {}
 
@@ -35,6 +39,8 @@ export class RunReports {
     let ready: InstanceRecord | undefined;
     let interrupted = false;
     const stopWatching = this.power.onStop((id) => void (interrupted ||= id === ready?.id));
+    let killsAtEnd = 0;
+    const stopListening = this.ends.onEnd((id, end) => void (id === ready?.id && (killsAtEnd += end.oom_kills ?? 0)));
     return {
       begin: (instance) => {
         ready = instance;
@@ -43,7 +49,9 @@ export class RunReports {
       end: async () => {
         stopWatching();
         const expired = held.hasExpired();
-        return { expired, interrupted, oom_kills: ready === undefined ? 0 : await this.oomKills(ready) };
+        const kills = ready === undefined ? 0 : await this.oomKills(ready);
+        stopListening();
+        return { expired, interrupted, oom_kills: kills + killsAtEnd };
       },
     };
   }
@@ -58,13 +66,23 @@ export class RunReports {
     return { name, application: true, ...(found.status === 'fulfilled' && { user: { uid: found.value.uid, gid: found.value.gid } }) };
   }
 
+  /** Of a guest that runs. For one that is ending, it waits until that end is recorded. */
   private async oomKills(instance: InstanceRecord): Promise<number> {
+    const kills = await this.measuredKills(instance);
+    if (kills === undefined && (await this.runtime.untilStopped(instance.id, END_REPORT_MS)))
+      await within(MEASURE_MS, this.machine.untilCleanedUp(instance.id));
+    return kills ?? 0;
+  }
+
+  /** Undefined if the guest is gone. */
+  private async measuredKills(instance: InstanceRecord): Promise<number | undefined> {
     const driver = this.runtime.driver(instance.type);
     const handle = this.runtime.handle(instance.id);
-    if (handle === undefined || !canMeasure(driver)) return 0;
+    if (!canMeasure(driver)) return 0;
+    if (handle === undefined) return undefined;
     try {
       const figures = await within(MEASURE_MS, driver.measure([{ spec: this.specs.known(instance), handle, filesystems: [] }]));
-      return figures?.get(instance.id)?.oomKills ?? 0;
+      return figures?.get(instance.id)?.oomKills;
     } catch (err) {
       this.log.warn({ err, instance: instance.name }, 'could not count the memory kills of a run');
       return 0;

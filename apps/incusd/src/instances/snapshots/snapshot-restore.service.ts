@@ -51,7 +51,7 @@ export class SnapshotRestoreService {
         this.starts.start(caller, this.planner.current(instanceId), signal, { isStateful });
       const wasRunning = this.runtime.isRunning(instanceId);
       if (wasRunning || request.stateful) requireStartable(plan);
-      if (wasRunning) await this.stops.interrupt(plan.instance, KILL);
+      if (wasRunning) await this.stops.interrupt(plan.instance, KILL, { reason: 'restore', caller });
       try {
         await this.rollback.run(caller, plan, signal);
       } catch (error) {

@@ -24,7 +24,10 @@ export class DriverReports {
       stopped: (instance, target) => this.ends.onStopped(instance.id, target),
       failing: (instance, isFailing) => this.queue.onFailing(instance.id, isFailing),
       problem: (instance, problem) => this.problems.follow(instance.id, problem),
-      crashed: (instance, cause) => this.problems.reportCrash(instance.id, cause),
+      crashed: (instance, cause, exitStatus) => {
+        this.ends.onCrashed(instance.id, { cause, exitStatus });
+        this.problems.reportCrash(instance.id, cause);
+      },
       diskLost: (instance, loss, concerns) => this.lostDisks.follow(instance.id, loss, concerns),
       atStage: this.scriptlet.atStage,
     };

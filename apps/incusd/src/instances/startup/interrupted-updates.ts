@@ -38,7 +38,7 @@ export class InterruptedUpdates {
     if (instance === undefined || !this.interrupted.has(generation)) return;
     this.log.warn({ instance: instance.name, project: instance.project }, 'an update was interrupted; restoring the previous version');
     await this.guests.findAgain(instance);
-    if (this.runtime.isRunning(instance.id)) await this.stops.interrupt(instance, KILL);
+    if (this.runtime.isRunning(instance.id)) await this.stops.interrupt(instance, KILL, { reason: 'update', caller: undefined });
     this.interrupted.delete(generation);
     this.ended.push(instance);
     // A late recovery holds the instance's lock, so this start follows it.

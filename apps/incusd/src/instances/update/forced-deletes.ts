@@ -32,7 +32,8 @@ export class ForcedDeletes {
 
   remove(caller: Caller, given: InstanceRecord): Promise<void> {
     const current = (): InstanceRecord | undefined => this.store.readNow((view) => findInstanceById(view, given.id));
-    return this.queue.run(given, { activity: 'stop', graceMs: 0, record: { caller, event: 'instance-stopped' } }, async () => {
+    const record = { caller, reason: 'requested', event: 'instance-stopped' } as const;
+    return this.queue.run(given, { activity: 'stop', graceMs: 0, record }, async () => {
       const wasRunning = this.runtime.isRunning(given.id);
       if (wasRunning) {
         const instance = await this.queue.current(given);
@@ -43,7 +44,7 @@ export class ForcedDeletes {
       if (given.ephemeral && current() === undefined) return;
       try {
         await this.runtime.requireUnread(given.id);
-        await this.deletes.removeLocked(caller, given);
+        await this.deletes.removeLocked(given, record);
       } catch (error) {
         // Mounts of the host show only after the stop.
         const kept = wasRunning ? current() : undefined;

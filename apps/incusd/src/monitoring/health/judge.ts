@@ -1,6 +1,7 @@
 import type { HealthFinding, HealthReport } from '@incus/api/cluster/health.js';
 import { backups } from './checks/backups.js';
 import { type Check, isOutdated, rendered } from './checks/check.js';
+import { ends } from './checks/ends.js';
 import { expiry } from './checks/credentials.js';
 import { helpers, restarts } from './checks/helpers.js';
 import { etcdQuota, hardware, unrepaired } from './checks/host.js';
@@ -46,6 +47,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   size,
   unread,
   instance: instances,
+  crash: ends,
   healthcheck: healthChecks,
   restart: restarts,
   snapshot: snapshots,

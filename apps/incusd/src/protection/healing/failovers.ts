@@ -47,6 +47,7 @@ import {
 } from './failover-groups.js';
 import { isHealable } from './healable-groups.js';
 import { leadersOf, requiredByHand, requiredByHealing, withSharers } from './required-instances.js';
+import { recordFailoverEnd } from '../../instances/ends/failover-ends.js';
 
 /** Healing plans so many instances ahead, and asks each target once about them. */
 const PLANNED_AHEAD = 50;
@@ -174,6 +175,7 @@ export class Failovers {
         const context = { from: record.from, to: record.to, copy_taken_at: record.takenAt, lost_seconds: lostSeconds(record) };
         tx.emit(eventOf(caller, 'instance-failed-over', instance, context));
       }
+      for (const { instance } of [...going, ...able]) recordFailoverEnd(tx, instance, caller, at);
       if (staysTentative) markTentative(tx, fence);
       return { taken: records, companions: instancesOf(able) };
     });

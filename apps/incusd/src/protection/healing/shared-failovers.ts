@@ -20,6 +20,8 @@ import { TargetRefusals } from './target-refusals.js';
 import { replicatedPartnerOf } from './failover-groups.js';
 import type { Attempt } from './failovers.js';
 import { SlicedRead } from '../../core/sliced-read.js';
+import { clock } from '../../core/clock.js';
+import { recordFailoverEnd } from '../../instances/ends/failover-ends.js';
 
 /** The member that healing gives the instance to. Undefined: it stays. */
 export const targetOf = ({ steps }: InstancePlan): string | undefined => steps.find((step) => step.kind === 'move')?.to;
@@ -111,8 +113,9 @@ export class SharedFailovers {
     const stuck = group.filter(({ isStranded }) => isStranded === true);
     const going = group.filter((plan) => targetOf(plan) !== undefined);
     for (const { instance, reason } of stuck) this.giveUp(instance.name, reason);
+    const at = clock.timestamp();
     try {
-      if (going.length > 0) await this.store.transaction(async (tx) => going.forEach((plan) => take(tx, fence, plan)));
+      if (going.length > 0) await this.store.transaction(async (tx) => going.forEach((plan) => take(tx, fence, plan, at)));
     } catch (error) {
       for (const { instance } of going) this.giveUp(instance.name, messageOf(error));
       return { tried, taken: [], isComplete: false };
@@ -127,11 +130,12 @@ export class SharedFailovers {
   }
 }
 
-function take(tx: Tx, fence: FenceRecord, plan: InstancePlan): void {
+function take(tx: Tx, fence: FenceRecord, plan: InstancePlan, at: string): void {
   const { id } = plan.instance;
   const target = getNode(tx, targetOf(plan) ?? '');
   const before = findInstanceById(tx, id);
   if (before !== undefined) requireMovePlacement(tx, { before, after: before, isScheduled: true }, target.id);
   takeInstance(tx, fence, id, target.id);
   recordOrigin(tx, id, fence.nodeId);
+  if (before !== undefined) recordFailoverEnd(tx, before, undefined, at);
 }

@@ -212,3 +212,6 @@ function projectId(view: View, name: string): number {
   if (row === undefined) throw new Fault('not-found', 'Project not found', { name, ...coded('missing project') });
   return row.id;
 }
+
+export const certificateNameOf = (view: View, fingerprint: string): string | undefined =>
+  view.get<{ name: string }>('SELECT name FROM certificates WHERE fingerprint = ?', fingerprint)?.name;

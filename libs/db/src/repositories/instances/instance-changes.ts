@@ -69,6 +69,7 @@ const OWNERS: ReadonlyMap<string, (view: View, row: Row) => RowOwner[]> = new Ma
     'instances_devices_config',
     (view, row) => owner('instance', parentOf(view, 'instances_devices', row['instance_device_id'])['instance_id']),
   ],
+  ['instances_ends', by('instance', 'instance_id')],
   ['instances_failovers', by('instance', 'instance_id')],
   ['instances_profiles', by('instance', 'instance_id')],
   ['instances_snapshots', by('instance', 'instance_id')],

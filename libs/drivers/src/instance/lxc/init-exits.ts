@@ -17,6 +17,8 @@ function crashIn(status: number): string | undefined {
   return signal === 0 ? `Its init process ended with status ${status >> 8}` : `Its init process was killed by signal ${signal}`;
 }
 
+const asInShell = (status: number): number => ((status & 0x7f) === 0 ? status >> 8 : 128 + (status & 0x7f));
+
 /** Hears how the init processes of containers end. LXC tells that to no hook, but writes it to a FIFO while that has a reader. */
 export class InitExits {
   private readonly path: string;
@@ -24,7 +26,7 @@ export class InitExits {
 
   constructor(
     lxcPath: string,
-    private readonly onCrash: (key: string, cause: string) => void,
+    private readonly onCrash: (key: string, cause: string, exitStatus: number) => void,
   ) {
     this.path = join('/run/lxc', lxcPath, 'monitor-fifo');
   }
@@ -47,7 +49,9 @@ export class InitExits {
   }
 
   private hear(message: Buffer): void {
-    const cause = message.readInt32LE(0) === EXIT_CODE ? crashIn(message.readInt32LE(MESSAGE.value)) : undefined;
-    if (cause !== undefined) this.onCrash(message.toString('utf8', MESSAGE.name, message.indexOf(0, MESSAGE.name)), cause);
+    const status = message.readInt32LE(MESSAGE.value);
+    const cause = message.readInt32LE(0) === EXIT_CODE ? crashIn(status) : undefined;
+    const key = message.toString('utf8', MESSAGE.name, message.indexOf(0, MESSAGE.name));
+    if (cause !== undefined) this.onCrash(key, cause, asInShell(status));
   }
 }

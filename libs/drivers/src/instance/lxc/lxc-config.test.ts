@@ -81,6 +81,7 @@ test('a default unprivileged container gets the full base configuration', () => 
     'lxc.mount.entry = /dev/mqueue dev/mqueue none rbind,create=dir,optional 0 0',
     'lxc.hook.version = 1',
     'lxc.hook.start-host = /lib/incus-sidecar hook /run/incus c1 start',
+    'lxc.hook.stop = /lib/incus-sidecar hook /run/incus c1 drain',
     'lxc.hook.post-stop = /lib/incus-sidecar hook /run/incus c1 stop',
     'lxc.apparmor.profile = unconfined',
     'lxc.seccomp.profile = /run/incus/c1/seccomp',

@@ -47,8 +47,6 @@ export interface LxcFiles {
   readonly consoleLogFile: string;
   /** Undefined when the container has no system call policy. */
   readonly seccompProfile: string | undefined;
-  /** Whether a supervisor answers calls of that policy. */
-  readonly isIntercepted?: boolean;
   /** Holds the `stageCommand` of the spec, whose words have line breaks. */
   readonly stageScript?: string;
 }
@@ -182,12 +180,12 @@ function autoMounts(spec: ContainerSpec, host: LxcHost): string {
   return `${kernel} ${cannotMount && !needsHostSysfs(spec) ? 'cgroup:ro:force' : 'cgroup:mixed'}`;
 }
 
-function hookLines({ spec, files, outputCommand }: LxcConfigInput): Line[] {
+function hookLines({ spec, files }: LxcConfigInput): Line[] {
   const call = `${shellWord(files.sidecarPath)} hook ${shellWord(files.runDir)} ${shellWord(spec.key)}`;
   return [
     ['lxc.hook.version', '1'],
     ['lxc.hook.start-host', `${call} start`],
-    ...(files.isIntercepted === true || outputCommand !== undefined ? [['lxc.hook.stop', `${call} drain`] as const] : []),
+    ['lxc.hook.stop', `${call} drain`],
     ['lxc.hook.post-stop', `${call} stop`],
   ];
 }

@@ -202,5 +202,5 @@ async function prepareFiles(paths: LxcPaths, facts: HostFacts, spec: ContainerSp
   // Only the container's root passes through, and it does so as the host's root: LXC opens the tree before it drops ids.
   // A full volume may refuse even a change to the same mode.
   if (((await stat(spec.volumePath)).mode & 0o7777) !== 0o100) await chmod(spec.volumePath, 0o100);
-  return profile === undefined ? { ...files, seccompProfile: undefined } : { ...files, isIntercepted: policy !== undefined };
+  return profile === undefined ? { ...files, seccompProfile: undefined } : files;
 }

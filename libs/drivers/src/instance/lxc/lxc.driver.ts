@@ -87,6 +87,8 @@ import { makeRoomFor } from '../lease/member-files.js';
 import { startThawGuard } from '../lease/thaw-guard.js';
 import { InitExits } from './init-exits.js';
 import { wasFenced } from '../lease/member-lease.js';
+import type { MemoryKillCounting, MemoryKills } from '../capabilities/memory-kills.js';
+import { keepMemoryEvents, keptMemoryKills } from './memory-events.js';
 
 /**
  * Runs containers with the command-line tools of the distribution's LXC.
@@ -96,7 +98,14 @@ import { wasFenced } from '../lease/member-lease.js';
  * 3. A PID is never used without the start time of its process.
  */
 export class LxcDriver
-  implements InstanceDriver<ContainerSpec>, RawConfigChecking, Measuring, UsageReader, GuestRecognizing, ApplicationRecords
+  implements
+    InstanceDriver<ContainerSpec>,
+    RawConfigChecking,
+    Measuring,
+    UsageReader,
+    GuestRecognizing,
+    ApplicationRecords,
+    MemoryKillCounting
 {
   readonly type = 'container';
   private facts: HostFacts | undefined;
@@ -118,10 +127,10 @@ export class LxcDriver
     this.sources = new MadeSources(paths.devicesDir, paths.sidecarPath);
     this.profiles = new ContainerProfiles(paths);
     this.hooks = new HookSocket(paths.runDir, (key, target) => this.running.onStopping(key, target));
-    this.exits = new InitExits(paths.lxcPath, (key, cause) => {
+    this.exits = new InitExits(paths.lxcPath, (key, cause, exitStatus) => {
       const container = this.running.watched.get(key);
       if (container === undefined || container.silent || container.isKilled || wasFenced(paths.runDir, key)) return;
-      this.events?.crashed?.({ key, id: container.id }, cause);
+      this.events?.crashed?.({ key, id: container.id }, cause, exitStatus);
     });
   }
 
@@ -196,6 +205,7 @@ export class LxcDriver
       requireOwnerRuns(sharedNetwork);
       await delegateDatasets(filesOf(this.paths, spec.key).datasets, record.init.pid, spec.datasets);
       const container = this.running.adopt(spec, record);
+      await keepMemoryEvents(filesOf(this.paths, spec.key).dir, facts.cgroups, container.groups);
       await container.helpers.intercept?.ensure();
       if (oomPriorityOf(spec.config) !== 0) await setOomPriority(facts.cgroups, container, oomPriorityOf(spec.config));
       for (const mount of mounts) await keepUnbindable(this.paths, record.init, mount);
@@ -438,6 +448,10 @@ export class LxcDriver
   async exitStatus({ key }: InstanceRef): Promise<number | undefined> {
     if ((await readRunRecord(this.paths.runDir, key)) === undefined) return undefined;
     return exitStatusIn(await readLog(filesOf(this.paths, key).logFile));
+  }
+
+  memoryKills({ key }: InstanceRef): MemoryKills {
+    return keptMemoryKills(filesOf(this.paths, key).dir);
   }
 
   openFiles(spec: ContainerSpec, handle: InstanceHandle | undefined): Promise<Duplex> {

@@ -3,8 +3,10 @@ import { Fault } from '@incus/base/fault.js';
 import { type Remedy, type RemedyAction, remedyOf } from '@incus/base/remedy.js';
 import { shellCommand } from '@incus/base/shell-command.js';
 import { standardRefusalOf } from '@incus/base/standard-refusal.js';
+import type { EndFacts } from '@incus/api/instances/instance-end.js';
 import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
 import { type Marked, markedObjects } from '@incus/db/repositories/stacks/stack-objects.repository.js';
+import { findDeletion } from '@incus/db/repositories/instances/instance-ends.repository.js';
 import { projectsWithInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT, isTrusted, link } from '../../access/caller.js';
@@ -35,7 +37,8 @@ export function remedyFor(error: unknown, attempt: Attempt): Remedy {
   const refusal = own.x_actions === undefined ? (standardRefusalOf(error) ?? refusalOfText(error.message)) : undefined;
   const usual = refusal && standardRemedy(refusal, subject);
   const { x_actions = [], ...remedy } = { x_code: error.kind, ...usual, ...own };
-  const elsewhere = refusal === 'no-instance' ? [...ofStack(subject, attempt), ...inOtherProjects(subject, attempt)] : [];
+  const elsewhere =
+    refusal === 'no-instance' ? [...ofDeleted(subject, attempt), ...ofStack(subject, attempt), ...inOtherProjects(subject, attempt)] : [];
   return shownTo(caller, { ...remedy, x_actions: [...elsewhere, ...x_actions] });
 }
 
@@ -71,6 +74,19 @@ function inOtherProjects(subject: Subject, { caller, store }: Attempt): RemedyAc
     flag: shellCommand('--project', project),
     entity_url: link(project, 'instances', name),
   }));
+}
+
+function ofDeleted(subject: Subject, { caller, store }: Attempt): RemedyAction[] {
+  const name = subject.nameOf(INSTANCE);
+  if (name === undefined || caller === undefined || store === undefined) return [];
+  const find = (): EndFacts | undefined =>
+    sees(caller, 'instance', subject.project, name)
+      ? store.readNow((view) => findDeletion(view, subject.project, name))?.ends[0]
+      : undefined;
+  const deletion = ifAvailable(find);
+  if (deletion === undefined) return [];
+  const cause = deletion.reason === 'requested' ? `by ${deletion.by ?? 'the server'}` : `(${deletion.reason})`;
+  return [{ label: `${name} was deleted ${cause}. See when and why`, command: subject.command('info', name, '--show-stops') }];
 }
 
 /** Users take a stack for one thing, and give its name to the commands for instances. */

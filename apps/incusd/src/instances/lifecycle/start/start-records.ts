@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import { keysOfType } from '@incus/api/instances/instance-config.js';
 import { type InstanceRecord, patchInstanceConfig, touchInstance } from '@incus/db/repositories/instances/instances.repository.js';
+import { findLastEnd } from '@incus/db/repositories/instances/instance-ends.repository.js';
 import { socketIdsOf } from '@incus/db/repositories/instances/socket-ids.repository.js';
 import { sharesReplicatedVolume } from '@incus/db/repositories/replication/replication-plans.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -11,6 +12,7 @@ import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.
 import { StoreOf } from '../../../core/store.port.js';
 import { eventOf } from '../../core/instance-events.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { endContext } from '../../ends/end-texts.js';
 import { idmapJson } from '../../id-maps/id-map-json.js';
 import { LostDisksService } from '../../guest/lost-disks.service.js';
 import { IdMaps, isIsolated } from '../../id-maps/id-maps.js';
@@ -87,7 +89,8 @@ export class StartRecords {
       };
       const typed = keysOfType(instance.type, keys);
       patchInstanceConfig(tx, instance.id, this.runtime.trials.get(instance.id)?.noteStart(typed) ?? typed);
-      tx.emit(eventOf(caller, event, instance));
+      this.runtime.ends.writeTo(tx, instance.id);
+      tx.emit(eventOf(caller, event, instance, event === 'instance-restarted' ? endContext(findLastEnd(tx, instance.id)) : {}));
     });
   }
 

@@ -9,6 +9,8 @@ import { InstanceStopService, KILL } from '../../lifecycle/instance-stop.service
 import { hostShutdownMs } from '../../lifecycle/power-actions.js';
 import { MoveChecks } from './move-checks.js';
 
+const MOVE = { reason: 'move', caller: undefined } as const;
+
 /** Stops a running instance for a stateless move, and starts it on this member again if the move fails. */
 @Injectable()
 export class MoveRestarts {
@@ -25,10 +27,10 @@ export class MoveRestarts {
     const timeoutMs = hostShutdownMs(instance);
     if (timeoutMs > 0) {
       await this.stops
-        .interrupt(instance, { force: false, timeoutMs })
+        .interrupt(instance, { force: false, timeoutMs }, MOVE)
         .catch((error: unknown) => this.log.warn({ reason: messageOf(error), instance: instance.name }, 'clean shutdown failed'));
     }
-    if (this.runtime.isRunning(instance.id)) await this.stops.interrupt(instance, KILL);
+    if (this.runtime.isRunning(instance.id)) await this.stops.interrupt(instance, KILL, MOVE);
   }
 
   /** Must be called while holding the instance's lock. */

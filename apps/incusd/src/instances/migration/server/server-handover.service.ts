@@ -132,11 +132,11 @@ export class ServerHandover {
     const instance = this.instanceAt(volume);
     if (instance === undefined || notOurs(instance) !== token) return;
     await this.live.end(instance);
-    if (end === 'arrival') return this.remover.removeAfterStop(undefined, instance);
+    if (end === 'arrival') return this.remover.removeAfterStop(instance, { reason: 'discarded', caller: undefined });
     // The client deletes the source of a move, and keeps that of a copy. That one must not boot beside the VM that has left.
     if (isTrue(instance.expandedConfig['boot.autostart']))
       await this.store.transaction(async (tx) => patchInstanceConfig(tx, instance.id, { 'boot.autostart': 'false' }));
-    await this.stopRecords.record(instance, { caller: undefined, event: 'instance-stopped', keepsEphemeral: true });
+    await this.stopRecords.record(instance, { caller: undefined, reason: 'move', event: 'instance-stopped', keepsEphemeral: true });
   }
 
   private instanceAt({ project, name }: RootVolume): InstanceRecord | undefined {

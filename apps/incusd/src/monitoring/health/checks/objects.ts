@@ -5,6 +5,7 @@ import type { InstanceTrouble, UnreadInstance } from '../../../core/member/membe
 import type { AppliedObject } from '../../../core/member/apply-failures.js';
 import { type Check, duration, type Finding, incus, isOutdated, named, ofEachMember, onHost, READ_LOG } from './check.js';
 import { type Action, onMember, sending } from '../../../protection/status/mending-actions.js';
+import { inSentence, remedyCommands } from './ends.js';
 
 const APPLIED: Readonly<Record<AppliedObject['type'], { readonly noun: string; readonly path: string; readonly edit: string }>> = {
   network: { noun: 'Network', path: 'networks', edit: 'network edit' },
@@ -28,22 +29,30 @@ export const unapplied: Check = ofEachMember(({ failures }, { name: member }) =>
   }),
 );
 
-function troubleOf({ project, name, state, exitStatus }: InstanceTrouble): Omit<Finding, 'severity'> {
+function troubleOf({ project, name, state, exitStatus, failure }: InstanceTrouble): Omit<Finding, 'severity'> {
   const instance = `Instance ${named(name, project)}`;
   const command = (verb: string, ...more: string[]): string => incus(verb, [name, ...more], { project });
   const stateUrl = link(project, 'instances', name, 'state');
   const start = sending('Start the instance', command('start'), 'PUT', stateUrl, { action: 'start' });
+  const dismiss = command('config unset', EXIT_STATUS_KEY);
+  if (exitStatus !== undefined && failure?.end.oom_kills !== undefined)
+    return {
+      x_code: 'instance-out-of-memory',
+      message: `${instance} has crashed: ${inSentence(failure.end.message)}`,
+      advice: `${failure.end.advice}. Start it, or run the last command if it is to stay stopped`,
+      commands: [...remedyCommands(failure), start, dismiss],
+    };
   if (exitStatus !== undefined)
     return {
       x_code: 'instance-crashed',
       message: `${instance} has crashed: its command ended with status ${exitStatus}`,
       advice: 'Read its output, and start it. If it is to stay stopped, run the last command instead',
-      commands: [command('console --show-log'), start, command('config unset', EXIT_STATUS_KEY)],
+      commands: [command('console --show-log'), start, dismiss],
     };
   if (state === 'stopped')
     return {
       x_code: 'instance-stopped',
-      message: `${instance} should run, but is stopped`,
+      message: `${instance} should run, but is stopped${failure === undefined ? '' : `: ${inSentence(failure.end.message)}`}`,
       advice: 'Start it. If that fails, the error names the cause',
       commands: [start],
     };

@@ -6,27 +6,31 @@ import { InstanceRuntime } from '../../../instances/core/instance-runtime.js';
 import { HealthMonitor } from '../../../instances/health-checks/health-monitor.js';
 import { wantsAutostart } from '../../../instances/core/starts-at-boot.js';
 import { type Lifecycle, LifecycleOf } from '../../../core/lifecycle.js';
-import type { InstanceTrouble, MemberFacts, WorkloadFacts } from '../../../core/member/member-facts.js';
+import type { InstanceTrouble, MemberFacts, RecentFailure, WorkloadFacts } from '../../../core/member/member-facts.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { hasRestrictedMounts } from './former-mounts.js';
 import { DerivedFacts } from '../../../core/member/own-instances/derived-facts.js';
 import { OwnInstances } from '../../../core/member/own-instances/own-instances.js';
+import { clock } from '../../../core/clock.js';
+import { type FailedEnd, failedEndOf } from '../../../instances/ends/failed-ends.js';
+import { needsAttention } from './recent-failures.js';
 
-/** An instance that was started, or whose command has ended by itself with an error. */
+/** An instance that was started, or that has ended with an error. */
 interface Wanted extends Pick<InstanceRecord, 'project' | 'name'> {
   readonly wasStarted: boolean;
   readonly exitStatus: number;
   readonly startsByItself: boolean;
+  readonly failure: FailedEnd | undefined;
 }
 
 function wantedOf(view: View, record: InstanceRecord): Wanted | undefined {
   const { project, name, config } = record;
   const wasStarted = config['volatile.last_state.power'] === 'RUNNING';
   const exitStatus = Number(config[EXIT_STATUS_KEY] ?? 0);
-  return wasStarted || exitStatus !== 0
-    ? { project, name, wasStarted, exitStatus, startsByItself: wantsAutostart(view, record) }
-    : undefined;
+  const failure = failedEndOf(view, record);
+  if (!wasStarted && exitStatus === 0 && failure === undefined) return undefined;
+  return { project, name, wasStarted, exitStatus, failure, startsByItself: wasStarted && wantsAutostart(view, record) };
 }
 
 const byName = (a: Wanted, b: Wanted): number => ((a.project === b.project ? a.name < b.name : a.project < b.project) ? -1 : 1);
@@ -67,6 +71,12 @@ export class InstanceTroubles {
     return instances.filter(hasRestrictedMounts).map(({ project, name }) => ({ project, name }));
   }
 
+  async recentFailures(): Promise<RecentFailure[]> {
+    return [...(await this.wanted.read())].flatMap(([id, { failure, exitStatus }]) =>
+      failure !== undefined && exitStatus === 0 && needsAttention(failure, this.runtime.isRunning(id), clock.nowMs()) ? [failure] : [],
+    );
+  }
+
   async read(): Promise<InstanceTrouble[]> {
     const wanted = await this.wanted.read();
     const { lifecycle, runtime } = this;
@@ -74,13 +84,14 @@ export class InstanceTroubles {
     const suspects = [...wanted].filter(([id]) => runtime.isFailing(id) || !runtime.isRunning(id));
     return suspects
       .sort(([, a], [, b]) => byName(a, b))
-      .flatMap(([id, { project, name, exitStatus, startsByItself }]): InstanceTrouble[] => {
+      .flatMap(([id, { project, name, exitStatus, startsByItself, failure }]): InstanceTrouble[] => {
+        const stopped = { project, name, state: 'stopped', ...(failure && { failure }) } as const;
         if (runtime.isFailing(id)) return [{ project, name, state: 'failing' }];
-        if (exitStatus > 0) return [{ project, name, state: 'stopped', exitStatus }];
+        if (exitStatus > 0) return [{ ...stopped, exitStatus }];
         // Writing backup.yaml starts nothing, and must not make the finding flicker.
         const isBusy = runtime.isBusy(id) && runtime.activity(id) !== 'describe';
         const isDown = isSettled && startsByItself && !runtime.isRunning(id) && !isBusy;
-        return isDown ? [{ project, name, state: 'stopped' }] : [];
+        return isDown ? [stopped] : [];
       });
   }
 }

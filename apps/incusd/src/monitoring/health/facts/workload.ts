@@ -31,6 +31,7 @@ export class Workload {
       stalls: this.pools.stalls(),
       failures: [...this.poolsReconciler.failed, ...this.networksReconciler.failed, ...this.aclsReconciler.failed],
       instances: await this.instances.read(),
+      recentFailures: await this.instances.recentFailures(),
       unhealthy: this.instances.unhealthy(),
       unproven: await this.instances.unproven(),
       snapshots: await this.snapshots.read(clock.nowMs()),
