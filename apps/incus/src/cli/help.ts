@@ -2,6 +2,7 @@ import type { Command } from './command.js';
 import type { AnyFlag, FlagSet } from './flags.js';
 import { quoted } from '../output/go-text.js';
 import { GLOBAL_FLAGS } from './global-flags.js';
+import { HELP_TOPICS } from './help-topics.js';
 
 /** What help shows of a command; top-level ones are not loaded for it. */
 export type Listed = Pick<Command, 'name' | 'short'> & { readonly hidden?: boolean; readonly commands?: readonly Listed[] };
@@ -42,8 +43,9 @@ export const without = (flags: FlagSet, hidden: FlagSet): FlagSet =>
 
 const available = (commands: readonly Listed[], all: boolean): Listed[] => commands.filter((command) => all || !command.hidden);
 
-function commandLines(commands: readonly Listed[], nested: boolean, indent = '  '): string {
-  const width = Math.max(11, ...commands.map((command) => command.name.length));
+const nameWidth = (commands: readonly Listed[]): number => Math.max(11, ...commands.map((command) => command.name.length));
+
+function commandLines(commands: readonly Listed[], nested: boolean, indent = '  ', width = nameWidth(commands)): string {
   return commands
     .map((command) => {
       const line = `${indent}${command.name.padEnd(width)} ${command.short}`;
@@ -51,6 +53,14 @@ function commandLines(commands: readonly Listed[], nested: boolean, indent = '  
       return below.length === 0 ? line : `${line}\n${commandLines(below, nested, `${indent}  `)}`;
     })
     .join('\n');
+}
+
+function topicLines(commands: readonly Listed[]): string {
+  const sections = Object.entries(HELP_TOPICS).map(([heading, names]) => {
+    const listed = names.flatMap((name) => commands.filter((command) => command.name === name));
+    return `\n${heading}:\n${commandLines(listed, false, '  ', nameWidth(commands))}`;
+  });
+  return sections.join('\n');
 }
 
 export interface HelpOptions {
@@ -76,8 +86,11 @@ export function usageText(command: Command, options: HelpOptions): string {
   if (commands.length > 0) out += `\n  ${path} [command]`;
   if (command.aliases.length > 0) out += `\n\nAliases:\n  ${[command.name, ...command.aliases].join(', ')}`;
   if (command.example !== '') out += `\n\nExamples:\n${indented(command.example)}`;
-  if (commands.length > 0) out += `\n\nAvailable Commands:\n${commandLines(commands, options.subCommands ?? false)}`;
   const isRoot = options.path.length === 1;
+  // Scripts read the complete lists, so those have no headings.
+  const hasTopics = isRoot && options.all !== true && options.subCommands !== true;
+  const lines = hasTopics ? topicLines(commands) : commandLines(commands, options.subCommands ?? false);
+  if (commands.length > 0) out += `\n\nAvailable Commands:\n${lines}`;
   const own = isRoot ? { ...command.flags, ...GLOBAL_FLAGS } : command.flags;
   if (Object.keys(own).length > 0) out += `\n\nFlags:\n${flagLines(own)}`;
   if (!isRoot) out += `\n\nGlobal Flags:\n${flagLines(without(GLOBAL_FLAGS, own))}`;

@@ -9,6 +9,7 @@ import { CodedError, type Hint } from '../../coded-error.js';
 import { adviceFor } from './advice.js';
 import type { Attempt } from './attempt.js';
 import { hintOfText } from './foreign-texts.js';
+import { withStackCommand } from './stack-commands.js';
 import { forUnknownFlag } from './unknown-words.js';
 
 /** The form of the command line is wrong, or may be. */
@@ -21,7 +22,8 @@ export function hintsFor(error: unknown, message: string, attempt: Attempt): Rem
   const { x_code, x_actions = [] } = remedyOf(error);
   const hint = hintOf(error) ?? hintOfText(message);
   const own = [...(error instanceof FlagError ? forUnknownFlag(error, attempt) : []), ...(hint ? adviceFor(hint, attempt) : [])];
-  const actions = [...own, ...x_actions].map((action) => inScope(withKnownFlag(action, attempt), attempt.cli));
+  const given = x_actions.map((action) => withStackCommand(action, attempt));
+  const actions = [...own, ...given].map((action) => inScope(withKnownFlag(action, attempt), attempt.cli));
   const { names, command, args = [] } = attempt;
   const help = { label: 'Help', command: ['incus', ...names, '--help'].join(' ') };
   if (error instanceof FlagError) return [...actions, help];

@@ -98,9 +98,10 @@ function ofStack(subject: Subject, { caller, store }: Attempt): RemedyAction[] {
   const services = ifAvailable(() => store.readNow((view) => markedObjects(view, 'instance', prefix)).filter(isSeen)) ?? [];
   if (services.length === 0) return [];
   const verb = subject.isBelow(['instances', '*', 'x-output']) ? 'logs' : 'show';
+  const command = subject.command('stack', verb, name);
   const names = services.map((one) => one.name).sort();
   return [
-    { label: `${name} is a stack, with the instances ${names.join(', ')}`, command: subject.command('stack', verb, name) },
+    { label: `${name} is a stack, with the instances ${names.join(', ')}`, command, entity_url: subject.url('x-stacks', name) },
     { label: 'List the commands for a whole stack', command: 'incus stack --help' },
   ];
 }
