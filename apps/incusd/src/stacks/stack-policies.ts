@@ -19,6 +19,7 @@ import { instancesOfStack } from '../projects/stacks/policy-adoption.js';
 import { demandRequest } from '../projects/stacks/request-rights.js';
 import { objectsOfStack } from './stack-ref.js';
 import { checkPolicyKeys, requirePolicyAllowed } from '../projects/stacks/policy-checks.js';
+import { idleScheduleWarning } from '../storage/snapshots/idle-schedules.js';
 
 /** `PATCH /1.0/x-stacks/NAME`. It needs no workflow, so it does not wait for an update. */
 @Injectable()
@@ -42,7 +43,8 @@ export class StackPolicies {
       for (const family of POLICY_FAMILIES.filter((one) => Object.keys(keysOfFamily(changes, one)).length > 0))
         patchPolicy(tx, id, keysOfFamily({ ...others, ...changes }, family), { isAdopted: false });
       tx.emit(lifecycleEvent(caller, { action: 'x-stack-updated', path: ['x-stacks', name], project, name }));
-      return services.flatMap((service) => overridesOf(service, changes));
+      const idleSchedule = idleScheduleWarning(tx, { kind: 'stack', project, name, config: policyOf(tx, id) }, before);
+      return services.flatMap((service) => overridesOf(service, changes)).concat(idleSchedule ?? []);
     });
     for (const warning of warnings) caller.warn?.(warning);
   }

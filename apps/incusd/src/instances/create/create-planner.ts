@@ -20,6 +20,7 @@ import { type Draft, type NewInstancePlan, NewInstancePlanner, requireFreeName }
 import { withImageKeys } from '../oci/image-keys.js';
 import { HostPaths } from '../devices/host-paths.js';
 import { warnOfSharedRoutes } from '../core/shared-routes.js';
+import { warnOfFirstSchedule } from '../../storage/snapshots/idle-schedules.js';
 
 /** Plans an instance that is created empty or from an image. */
 @Injectable()
@@ -78,6 +79,7 @@ export class CreatePlanner {
         'volatile.last_state.idmap': '[]',
       });
       this.volumes.checkPool(plan.volume.pool);
+      if (paths.isComplete) warnOfFirstSchedule(view, caller, plan.nics);
       return plan;
     };
     return HostPaths.during((paths) => this.store.read((view) => planIn(view, paths)));

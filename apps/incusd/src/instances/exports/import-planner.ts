@@ -39,6 +39,7 @@ import { ROUTES_KEY } from '@incus/api/ingress/route-config.js';
 import { reportLostRoutes, routesForArrival } from '../core/own-routes.js';
 import { warnOfSharedRoutes } from '../core/shared-routes.js';
 import { warnOfLiftedEgress } from '../core/lifted-egress.js';
+import { warnOfFirstSchedule } from '../../storage/snapshots/idle-schedules.js';
 
 /** The client's choices for an import. Empty: as in the backup. */
 export interface ImportOptions {
@@ -160,6 +161,7 @@ export class ImportPlanner {
     if (paths.isComplete) reportOutdated(caller, name, outdated);
     const exported = { project: project.name, expandedConfig: { ...container.expandedConfig, ...container.config } };
     if (paths.isComplete) warnOfLiftedEgress(view, caller, exported, plan.nics);
+    if (paths.isComplete) warnOfFirstSchedule(view, caller, plan.nics);
     return { ...plan, backup, snapshots, volumeRows, dependents };
   }
 

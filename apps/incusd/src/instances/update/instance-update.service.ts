@@ -31,6 +31,7 @@ import { withOwnRoutes } from '../core/own-routes.js';
 import { warnOfSharedRoutes } from '../core/shared-routes.js';
 import { Deadlines } from '../core/deadlines.js';
 import { warnOfEmptyEgress, warnOfLiftedEgress } from '../core/lifted-egress.js';
+import { warnOfIdleSchedule } from '../../storage/snapshots/idle-schedules.js';
 
 /** Changes the configuration of an instance, at the request of a client or after the change of a profile. */
 @Injectable()
@@ -85,6 +86,8 @@ export class InstanceUpdateService {
       if (ofStack !== undefined) caller.warn?.(ofStack);
       this.store.readNow((view) => warnOfSharedRoutes(view, caller, complete, before.config));
       this.store.readNow((view) => warnOfLiftedEgress(view, caller, before, complete));
+      const scheduled = { kind: 'instance', project: before.project, name: before.name, config: complete.expandedConfig } as const;
+      this.store.readNow((view) => warnOfIdleSchedule(view, caller, scheduled, before.expandedConfig));
       if (!before.expandedConfig[EGRESS_KEY]) warnOfEmptyEgress(caller, given);
       this.guests.announce(before, complete);
       await this.live.reattach(before, complete);

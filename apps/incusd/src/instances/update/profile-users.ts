@@ -26,6 +26,7 @@ import type { Tables } from '@incus/db/store/rehearsal.js';
 import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { HostPaths } from '../devices/host-paths.js';
 import { warnOfRemovedEgress } from '../core/lifted-egress.js';
+import { idleScheduleWarning } from '../../storage/snapshots/idle-schedules.js';
 
 /** Whether the root disk would move to a different pool, or disappear. Several root disks are refused elsewhere. */
 function isElsewhere(before: DevicesMap, after: DevicesMap): boolean {
@@ -51,6 +52,9 @@ interface UserChange {
   readonly before: InstanceRecord;
   readonly after: InstanceRecord;
 }
+
+const idleScheduleOf = (view: View, { before, after: { project, name, expandedConfig } }: UserChange): string | undefined =>
+  idleScheduleWarning(view, { kind: 'instance', project, name, config: expandedConfig }, before.expandedConfig);
 
 const getsNewAddress = ({ before, after }: UserChange): boolean =>
   Object.entries(after.expandedDevices).some(([name, nic]) => getsAddress(before.expandedDevices[name], nic));
@@ -83,14 +87,18 @@ export class InstanceProfileUsers implements ProfileUsers {
         .map(({ after }) => after),
     );
     const users: ProfileUser[] = [];
+    const scheduled = { kind: 'profile', project: profile.project, name: profile.name, config: put.config } as const;
+    let idleSchedule = this.store.readNow((view) => idleScheduleWarning(view, scheduled, profile.config));
     for (const slice of slicesOf(profile.usedBy, SLICE)) {
       for (const change of await read.collect(slice, changesOf)) {
         await this.check(change, together);
         const { id, nodeId } = change.before;
         users.push({ id, nodeId });
+        idleSchedule ??= this.store.readNow((view) => idleScheduleOf(view, change));
       }
     }
     await commit();
+    if (idleSchedule !== undefined) caller?.warn?.(idleSchedule);
     warnOfRemovedEgress(caller, `Profile ${quote(profile.name)}`, profile.config, put.config);
     const former = { project: profile.project, name: profile.name, config: profile.config, devices: profile.devices };
     const failures = await this.rollout.apply(caller, former, users);

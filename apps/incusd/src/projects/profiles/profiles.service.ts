@@ -33,6 +33,7 @@ import { HostPaths } from '../../instances/devices/host-paths.js';
 import { instanceUrls, OWNERS_SLICE } from '../../core/instance-urls.js';
 import { inTurns } from '../../core/sliced-read.js';
 import { warnOfEmptyEgress } from '../../instances/core/lifted-egress.js';
+import { warnOfIdleSchedule } from '../../storage/snapshots/idle-schedules.js';
 
 /** Each of them loses to somebody who succeeded. */
 const ATTEMPTS_MAX = 100;
@@ -85,6 +86,7 @@ export class ProfilesService {
     await HostPaths.during((paths) => this.checks.profile(post, caller.project, { paths }));
     await this.checks.raw(post);
     warnOfEmptyEgress(caller, post.config);
+    this.store.readNow((view) => warnOfIdleSchedule(view, caller, { ...post, kind: 'profile', project: caller.project }));
     return this.store.transaction(async (tx) => {
       const project = getProject(tx, home(tx, caller));
       await insertProfile(tx, project, post.name, post);

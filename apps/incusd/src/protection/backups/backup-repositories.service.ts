@@ -15,6 +15,7 @@ import {
   listBackupRepositories,
   requireNewRepository,
   updateBackupRepository,
+  isGiven,
 } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { ifPresent } from '@incus/drivers/host/files/if-present.js';
@@ -29,7 +30,7 @@ import { Settings } from '../../core/config/settings.js';
 import { lifecycleEvent } from '../../core/events/event-hub.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
-import { isAdministrator, isGiven, repositoryFor } from './core/backup-rights.js';
+import { isAdministrator, repositoryFor } from './core/backup-rights.js';
 import { accessOf, checkedConfig, checkedSecrets, checkUrl, WRITER_KEY } from './core/repository-config.js';
 import { ResticRunner } from './core/restic-runner.js';
 import { listSubjects, urlOf } from './core/subjects.js';

@@ -7,7 +7,7 @@ import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
 import { STACK_POLICY } from '@incus/api/server/stack-policy.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import { listBackupRepositories, isGiven } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import { expand, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { policyOf } from '@incus/db/repositories/stacks/stack-policy.repository.js';
 import { findStack } from '@incus/db/repositories/stacks/stacks.repository.js';
@@ -18,7 +18,6 @@ import { mayRequest } from '../../projects/stacks/request-rights.js';
 import { servicesOf } from '../../projects/stacks/stack-services.js';
 import { isTimed } from '../../storage/snapshots/snapshot-schedule.js';
 import { holdsStack } from '../backups/core/set-members.js';
-import { isGiven } from '../backups/core/backup-rights.js';
 import { type Change, formerValues, keysText, NOTHING, type Planned } from './changes.js';
 
 const USUAL_SCHEDULE = '@daily';

@@ -42,6 +42,7 @@ import { DefaultLimits } from './core/default-limits.js';
 import { remedyFor } from '../../core/http/remedies/remedy-for.js';
 import { routesOfObjects } from './core/planned-routes.js';
 import { RouteSharing } from './core/route-sharing.js';
+import { noteIdleSchedule } from './core/schedule-notes.js';
 
 /** Other requests are answered after this much planning. */
 const SLICE_MS = 10;
@@ -58,6 +59,7 @@ interface Owner {
   readonly ownsAdditions: boolean;
   readonly volumes: readonly StackVolume[];
   readonly limits: DefaultLimits;
+  readonly set: string;
   /** The links of the objects in the files. */
   readonly described: ReadonlySet<string>;
 }
@@ -147,7 +149,7 @@ export class ApplyPlanner {
       const removals = leftOver.map(nameOf).map((one): Task => [one, () => this.removal(scene, one, projects)]);
       const volumes = scene.read((view) => volumesOfStack(view, caller.project, post.set));
       const described = new Set(objects.map((one) => objectUrl(one)));
-      const owner = { prefix, written, ownsAdditions, described, volumes, limits: new DefaultLimits(scene) };
+      const owner = { set: post.set, prefix, written, ownsAdditions, described, volumes, limits: new DefaultLimits(scene) };
       const others = objects.map((one): Task => [one, () => this.change(scene, one, owner, circles.get(one))]);
       const isFirst = ([{ kind }]: Task): boolean => kind === 'instance' && deleting === 'first';
       const tasks = [...removals.filter(isFirst), ...others, ...removals.filter((one) => !isFirst(one))];
@@ -176,7 +178,7 @@ export class ApplyPlanner {
   private async change(
     scene: Scene,
     wanted: ApplyObject,
-    { prefix, written, ownsAdditions, volumes, described, limits }: Owner,
+    { set, prefix, written, ownsAdditions, volumes, described, limits }: Owner,
     circle: string | undefined,
   ): Promise<ApplyChange | undefined> {
     if (circle !== undefined) throw invalid(circle);
@@ -185,6 +187,7 @@ export class ApplyPlanner {
     const hasSecrets = kind.hasSecrets === true || Object.keys(wanted.config).some((key) => secrecyOf(key) === 'secret');
     scene.demand(wanted, hasSecrets ? 'PUT' : 'GET', url);
     const found = kind.find(scene, wanted);
+    noteIdleSchedule(scene, set, wanted, found);
     if (found === undefined) {
       scene.demand(wanted, 'POST', collectionUrl(wanted));
       const others = volumes.filter((one) => !described.has(objectUrl(one)));

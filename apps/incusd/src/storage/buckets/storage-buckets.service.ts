@@ -29,6 +29,7 @@ import { bucketEvent, type NamedBucket, projectOfBuckets, requestedBucket } from
 import { renderBucket, renderBucketBackup, visibleKey } from './core/bucket-render.js';
 import { BucketStorages } from './core/bucket-storages.js';
 import { S3Listener } from './s3/s3-listener.js';
+import { warnOfIdleSchedule } from '../snapshots/idle-schedules.js';
 
 @Injectable()
 export class StorageBucketsService {
@@ -59,6 +60,7 @@ export class StorageBucketsService {
   async create(caller: Caller, pool: string, post: StorageBucketsPost): Promise<StorageBucketKey> {
     const key = adminKey();
     await this.creation.create(caller, await this.creation.plan(caller, pool, post), { keys: [key] }, caller.signal);
+    this.store.readNow((view) => warnOfIdleSchedule(view, caller, { ...post, kind: 'bucket', project: caller.project, pool }));
     return key;
   }
 
@@ -84,6 +86,7 @@ export class StorageBucketsService {
           tx.emit(bucketEvent(caller, 'updated', bucket));
         }),
       );
+      this.store.readNow((view) => warnOfIdleSchedule(view, caller, { ...bucket, kind: 'bucket', config: put.config }, bucket.config));
     });
   }
 

@@ -48,6 +48,7 @@ import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { ChangeRunner } from '../../core/changes/change-runner.js';
 import { effect, shownVolume } from '../../core/changes/participant.js';
 import { ifAnswering } from '../../core/stalls.js';
+import { warnOfIdleSchedule } from '../snapshots/idle-schedules.js';
 
 /** What the ETag of a volume covers, in Incus' order. */
 export const storageVolumeEtag = (volume: Pick<StorageVolume, 'name' | 'type' | 'config'>): unknown => [
@@ -144,6 +145,7 @@ export class StorageVolumesService {
       tx.emit(volumeEvent(caller, 'storage-volume-created', key, { type: 'custom' }));
     };
     await this.locks.run(key, () => this.changes.run([{ records: [{ kind: 'volume-creation', volume: key }], apply, rows }]));
+    this.store.readNow((view) => warnOfIdleSchedule(view, caller, { ...key, kind: 'volume', config }));
   }
 
   /** The row goes first: from then on nothing can start to use the volume. */

@@ -18,6 +18,7 @@ import { checkVolumeChange } from './volume-checks.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { requireFitToDepend } from '../core/dependent-rules.js';
 import { isSame } from '@incus/api/devices/option-checks.js';
+import { warnOfIdleSchedule } from '../snapshots/idle-schedules.js';
 
 /** Changes the configuration, size and description of a volume. */
 @Injectable()
@@ -67,6 +68,7 @@ export class VolumeUpdateService {
         await updateStorageVolume(tx, again.volume.id, again.put);
         tx.emit(volumeEvent(caller, 'storage-volume-updated', again.volume));
       });
+      this.store.readNow((view) => warnOfIdleSchedule(view, caller, { ...volume, kind: 'volume', config: put.config }, volume.config));
     };
     await this.locks.run(known, () => Undo.run(work));
   }

@@ -2,10 +2,12 @@ import { conflict, notFound } from '@incus/base/fault.js';
 import { because } from '@incus/base/refusal.js';
 import { shellCommand } from '@incus/base/shell-command.js';
 import { coded } from '@incus/base/standard-refusal.js';
+import { repositoryAllowed } from '@incus/api/projects/project-restrictions.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Tx, View } from '../../store/store.js';
 import { hasTable } from '../core/has-table.js';
+import { findProject } from '../projects/projects.repository.js';
 
 /** What a verification found wrong. */
 export interface RepositoryDamage {
@@ -96,4 +98,10 @@ export function changeIncomplete(tx: Tx, name: string, change: (ids: readonly st
 
 export function deleteBackupRepository(tx: Tx, id: number): void {
   tx.run('DELETE FROM backup_repositories WHERE id = ?', id);
+}
+
+/** Whether a project may use the repository. One that does not exist may not. */
+export function isGiven(view: View, project: string, repository: string): boolean {
+  const found = findProject(view, project);
+  return found !== undefined && repositoryAllowed(found.config, repository);
 }

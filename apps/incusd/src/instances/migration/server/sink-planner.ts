@@ -26,6 +26,7 @@ import { HostPaths } from '../../devices/host-paths.js';
 import { refreshMark, reportLostRoutes, type RoutedConfig, routesForArrival, routesForCopy } from '../../core/own-routes.js';
 import { warnOfSharedRoutes } from '../../core/shared-routes.js';
 import { warnOfEmptyEgress, warnOfLiftedEgress } from '../../core/lifted-egress.js';
+import { warnOfFirstSchedule } from '../../../storage/snapshots/idle-schedules.js';
 
 /** Plans a new instance that arrives by migration. */
 @Injectable()
@@ -68,6 +69,7 @@ export class SinkPlanner {
       const arriving = { project: project.name, name, expandedConfig: draft.expanded.config };
       if (paths.isComplete && known.source !== undefined) warnOfLiftedEgress(view, caller, known.source, arriving);
       else if (paths.isComplete) warnOfEmptyEgress(caller, post.config);
+      if (paths.isComplete) warnOfFirstSchedule(view, caller, arriving);
       return this.planner.plan(view, draft, arrivingConfig(own.config, post), own.config['volatile.uuid'] || randomUUID());
     };
     const plan = await HostPaths.during((paths) => this.store.read((view) => planIn(view, paths)));

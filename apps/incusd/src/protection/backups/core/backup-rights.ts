@@ -1,7 +1,11 @@
 import { Fault } from '@incus/base/fault.js';
 import { repositoryAllowed, repositoryRefusal } from '@incus/api/projects/project-restrictions.js';
-import { type BackupRepositoryRecord, getBackupRepository } from '@incus/db/repositories/backups/backup-repositories.repository.js';
-import { findProject, getProject, listProjects } from '@incus/db/repositories/projects/projects.repository.js';
+import {
+  type BackupRepositoryRecord,
+  getBackupRepository,
+  isGiven,
+} from '@incus/db/repositories/backups/backup-repositories.repository.js';
+import { getProject, listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { demand, may } from '../../../core/access/authorizer.js';
 import type { Caller } from '../../../core/access/caller.js';
@@ -63,12 +67,6 @@ export function mayUseBackup(
 
 /** @throws Fault `forbidden` */
 export const demandBackupsOf = (caller: Caller, subject: SubjectName): void => demand(caller, entitlementFor(subject), objectOf(subject));
-
-/** Whether a project may use the repository. One that does not exist may not. */
-export function isGiven(view: View, project: string, repository: string): boolean {
-  const found = findProject(view, project);
-  return found !== undefined && repositoryAllowed(found.config, repository);
-}
 
 /** @throws Fault `forbidden`, `not-found` */
 export function requireGiven(view: View, project: string, repository: string): void {

@@ -1,7 +1,5 @@
 /** The jobs that the configuration asks for, and how they stand. It only reads the database. */
 import type { BackupJob } from '@incus/api/storage/backup-repository.js';
-import { repositoryRefusal } from '@incus/api/projects/project-restrictions.js';
-import { quote } from '@incus/api/values/go-text.js';
 import {
   type BackupJobKey,
   type BackupJobKind,
@@ -15,7 +13,7 @@ import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js
 import type { View } from '@incus/db/store/store.js';
 import { pastMs } from '@incus/base/clock.js';
 import { isTimed, lastScheduledMs, nextScheduledMs } from '../../../storage/snapshots/snapshot-schedule.js';
-import { isGiven } from '../core/backup-rights.js';
+import { scheduleProblem } from '../../../storage/snapshots/idle-schedules.js';
 import { listSubjects, readSubjects, shownName, type AnySubject } from '../core/subjects.js';
 import { ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
 import { holdsStack } from '../core/set-members.js';
@@ -114,7 +112,7 @@ export function plansOfSubjects(
   const repositories = listBackupRepositories(view);
   const ofKind = (subject: AnySubject, kind: BackupJobKind, key: string): JobPlan[] => {
     const [wanted, schedule] = [subject.config['backups.repository'] ?? '', timed(subject.config[key])];
-    const problem = schedule === '' ? '' : problemOf(view, subject, key, repositories);
+    const problem = schedule === '' ? '' : scheduleProblem(view, subject, key, repositories);
     const runnable = repositories.filter(({ name }) => problem === '' || name !== wanted);
     return [
       ...(problem === '' ? [] : [{ kind, subject, repositoryName: wanted, repository: undefined, schedule, state: undefined, problem }]),
@@ -147,13 +145,6 @@ export function plansOfSubjects(
     return seeded(followers, { ...owner, id: owner.id });
   };
   return subjects.flatMap(ofSubject);
-}
-
-function problemOf(view: View, { project, config }: AnySubject, key: string, repositories: readonly BackupRepositoryRecord[]): string {
-  const wanted = config['backups.repository'] ?? '';
-  if (wanted === '') return `${key} is set, but backups.repository is not`;
-  if (!isGiven(view, project, wanted)) return repositoryRefusal(wanted);
-  return repositories.some(({ name }) => name === wanted) ? '' : `Backup repository ${quote(wanted)} not found`;
 }
 
 /** The part of a plan that says when it is due. */

@@ -8,7 +8,7 @@ import { type Mount, mountsOf, stackOf } from '../../../projects/stacks/workload
 import { hasDisk, instanceSubject, type Subject, volumeSubject } from '../core/subjects.js';
 import type { BackupOrder } from '../core/work-order.js';
 import { hasStackBackups, holdsStack, instancesOfSet, isInSet, mountsOfSet, volumesIn } from '../core/set-members.js';
-import { demandBackupsOf, isGiven, objectOf, requireGiven } from '../core/backup-rights.js';
+import { demandBackupsOf, objectOf, requireGiven } from '../core/backup-rights.js';
 import { includedPaths, uncoveredPaths } from '../core/host-data.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { may } from '../../../core/access/authorizer.js';
@@ -16,6 +16,7 @@ import { stackNameOf } from '../../../projects/stacks/stack-services.js';
 import { definitionLine } from '../core/stack-definition.js';
 import { isWithin, sourceOf } from '../../../projects/stacks/host-mounts.js';
 import { imagesOfServices, type StackImage } from '../core/stored-images.js';
+import { isGiven } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 
 /** An instance, a volume or a path of the host that is backed up. */
 export interface Member {

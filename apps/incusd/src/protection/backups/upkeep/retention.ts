@@ -4,9 +4,9 @@ import { listSeriesHolders } from '@incus/db/repositories/backups/backup-series.
 import { borrowsRetention } from '@incus/db/repositories/stacks/stack-policy.repository.js';
 import { listFormerSeries, type Retention } from '@incus/db/repositories/stacks/stack-series.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { isGiven } from '../core/backup-rights.js';
 import { claimsOf } from '../core/series.js';
 import { listSubjects } from '../core/subjects.js';
+import { isGiven } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 
 /** Each part names series. */
 export interface RetentionRules {
