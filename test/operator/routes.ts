@@ -18,6 +18,7 @@ export const ROUTES_WITHOUT_STEP: Readonly<Record<string, readonly string[]>> = 
   'Identities and rights hold no data of instances; the access matrix tests them': [
     '* /1.0/certificates*',
     '* /1.0/x-auth/*',
+    '* /1.0/x-shares*',
     'PUT /1.0/cluster/certificate',
   ],
   'They change the server, an image, a project, a pool or a repository itself, and nothing in it': [

@@ -35,7 +35,7 @@ const orders = {
   'apps/incusd/src/monitoring/health': 'facts checks',
   'apps/incusd/src/monitoring/notifications': 'channels',
   'apps/incusd/src/cluster': 'log members groups join peers recovery upgrade acme evacuation reboots',
-  'apps/incusd/src/identity': 'certificates groups oidc openfga tokens browser audit',
+  'apps/incusd/src/identity': 'certificates groups oidc openfga tokens browser sharing audit',
   'apps/incusd/src/instances': `drivers images core oci id-maps devices admission spec placement guest health-checks ends listing ports lifecycle
     update create logs rebuild exports imports snapshots in-place migration startup recover access console exec files metadata nbd disk-views nvram
     forks debug egress publish lifetime runs guest-api`,

@@ -49,6 +49,19 @@ export const TASK_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus launch images:debian/12 files', after: reaches('one', 'files') },
     ],
   },
+  'docs/tasks/share-a-project.md': {
+    setup: 'minimal_server; incus config set core.https_address=$(address):8443',
+    steps: [
+      { at: 'incus project share', after: 'test "$(incus project list -f csv | wc -l)" = 1' },
+      {
+        at: 'incus project share',
+        after: `(export INCUS_CONF=$PWD/ann; eval "$(grep 'remote add' $OUTPUT)"; incus launch images:debian/12 web)
+          incus list --project team -f csv -c ns | has web,RUNNING`,
+      },
+      { at: 'incus project share', after: 'incus project get team limits.instances | has 12' },
+      { at: 'incus project unshare', after: 'test -z "$(incus config trust list -f csv)"' },
+    ],
+  },
   'docs/tasks/nas-share.md': {
     setup: 'minimal_server; incus launch debian web',
     steps: [

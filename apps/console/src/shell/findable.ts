@@ -63,6 +63,7 @@ const LISTS: Readonly<
   'network-address-sets/*': 'has no page',
   'network-integrations/*': 'has no page',
   'network-zones/*': 'has no page',
+  'x-shares/*': 'has no page',
   'certificates/*': 'has no name',
   'x-route-certificates/*': 'has no name',
   'x-auth/logins/*': 'has no name',

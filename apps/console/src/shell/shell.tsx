@@ -16,6 +16,7 @@ import logo from '../ui/logo.svg';
 import { Menu } from '../ui/menu.js';
 import { Notice } from '../ui/notice.js';
 import { chooseTheme, theme } from '../ui/theme.js';
+import { RecoveryBanner } from '../pages/access/recovery-card.js';
 import { ConnectionBanner } from './connection-banner.js';
 import { useNavigation } from './navigation.js';
 import { Tray } from './tray.js';
@@ -78,6 +79,7 @@ export function Shell(): ReactNode {
       <SideBar pathname={pathname} />
       <main id="content" tabIndex={-1}>
         <ConnectionBanner />
+        <RecoveryBanner />
         <Outlet />
       </main>
       <Tray />

@@ -60,6 +60,7 @@ const KINDS: Readonly<Record<EntityPath, Describe>> = {
   'x-notification-targets/*': (name) => ['notification target', name, '/protection/notifications'],
   'x-auth/groups/*': (name) => ['group', name, path`/access/groups/${name}`],
   'x-auth/tokens/*': (name) => ['token', name, '/access/tokens'],
+  'x-shares/*': (name) => ['colleague', name],
   'x-auth/logins/*': (id) => ['login', id],
   'x-auth/passkeys/*': (id) => ['passkey', id],
   'certificates/*': (fingerprint) => ['certificate', fingerprint.slice(0, 12), '/access/certificates'],

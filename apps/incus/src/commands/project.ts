@@ -20,6 +20,7 @@ import { editVerb, getVerb, renameVerb, setVerb, showVerb, unsetVerb } from './o
 import { FILTER_HELP, filtered, remoteAndFilters } from './objects/filters.js';
 import { lookAt } from '../config/looking.js';
 import type { Cli } from '../cli/cli.js';
+import { share, unshare } from './project-share.js';
 
 const KIND: ObjectKind = {
   noun: 'project',
@@ -237,5 +238,7 @@ export const project = group({
     info,
     switchTo,
     getCurrent,
+    share,
+    unshare,
   ],
 });

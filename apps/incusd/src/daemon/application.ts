@@ -34,6 +34,7 @@ import { isPortOpen } from '../core/member/open-port.js';
 import { ClockRecordFile } from '../core/member/clock-record.js';
 import { clocksOf } from '../core/member/member-clocks.js';
 import { TrustedClock } from '../core/member/trusted-clock.js';
+import { LoginRenewals } from '../identity/browser/login-renewals.js';
 
 /** What is there before the application: the member's files, its identity and the open database. */
 export type Base = Pick<
@@ -71,7 +72,8 @@ export async function createApplication(base: Base): Promise<Application> {
   const trustedClock = new TrustedClock({ file, others: clocksOf(peers), log });
   const trust = new ReplicatedTrust(store, log, authority, () => trustedClock.agreedMs());
   const config: ServerConfig = () => http.nest.get(ServerConfigService).values();
-  const logins = new Logins(store, trust, new BrowserLogins(store, trust, peers.gate, () => trustedClock.latestMs()), log, trustedClock);
+  const browsers = new BrowserLogins(store, trust, peers.gate, () => trustedClock.latestMs(), new LoginRenewals(store, trust, log));
+  const logins = new Logins(store, trust, browsers, log, trustedClock);
   const operations = (): OperationsService => http.nest.get(OperationsService);
   const auditor = new AuditTrail({
     ...{ store, log, trustedClock, memberName: base.memberName },

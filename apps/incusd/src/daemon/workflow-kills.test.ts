@@ -76,8 +76,11 @@ const ADDED = { kind: 'instance', name: 'added', state: 'running', depends_on: [
 
 const AS_CREATED = { status: 'Running', instances: ['db 100'], volumes: [`${VOLUMES}/data`], hasCheckpoint: false, data: 'orders' };
 
-/** For a move see `test/release/stack-workflows.test.ts`, for protection `setup.test.ts`, and for the restore of a stack the test below. */
-const SCENARIOS: Record<Exclude<KindName, 'move' | 'stackRestore' | 'protection'>, Scenario> = {
+/**
+ * For a move see `test/release/stack-workflows.test.ts`, for protection `setup.test.ts`, for sharing `shares.test.ts`, and for the restore
+ * of a stack the test below.
+ */
+const SCENARIOS: Record<Exclude<KindName, 'move' | 'stackRestore' | 'protection' | 'share'>, Scenario> = {
   apply: {
     begin: () => apply('200'),
     expected: (step) => (['commit', 'prune', 'conclude'].includes(step) ? { instances: ['db 200'], hasCheckpoint: true } : {}),

@@ -10,8 +10,20 @@ import { StackMoves } from '../stacks/stack-moves.js';
 import type { WorkflowKind } from '../core/workflows/workflow-kind.js';
 import { StackRestores } from '../stacks/stack-restores.js';
 import { SetupWorkflow } from '../protection/setup/setup-workflow.js';
+import { ShareWorkflow } from '../identity/sharing/share-workflow.js';
 
-export type KindName = 'apply' | 'setTask' | 'rollback' | 'move' | 'drill' | 'restore' | 'stackRestore' | 'import' | 'fork' | 'protection';
+export type KindName =
+  | 'apply'
+  | 'setTask'
+  | 'rollback'
+  | 'move'
+  | 'drill'
+  | 'restore'
+  | 'stackRestore'
+  | 'import'
+  | 'fork'
+  | 'protection'
+  | 'share';
 
 /** Every kind of workflow. `workflow-kills.test.ts` needs a scenario for each. */
 export const workflowKinds = (nest: { get<T>(service: Type<T>): T }): Record<KindName, WorkflowKind> => ({
@@ -25,4 +37,5 @@ export const workflowKinds = (nest: { get<T>(service: Type<T>): T }): Record<Kin
   import: nest.get(ImportWorkflow).kind,
   fork: nest.get(ForkWorkflow).kind,
   protection: nest.get(SetupWorkflow).kind,
+  share: nest.get(ShareWorkflow).kind,
 });

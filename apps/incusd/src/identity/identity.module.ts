@@ -12,11 +12,37 @@ import { OidcController } from './oidc/oidc.controller.js';
 import { SelfController } from './self.controller.js';
 import { AuthTokensController } from './tokens/tokens.controller.js';
 import { AuthTokensService } from './tokens/tokens.service.js';
+import { OperationsModule } from '../core/operations/operations.module.js';
+import { StackOperations } from '../projects/stacks/stack-operations.js';
+import { ColleagueAccessService } from './browser/colleague-access.service.js';
+import { CertificatesModule } from './certificates/certificates.module.js';
+import { ShareWorkflow } from './sharing/share-workflow.js';
+import { SharesController } from './sharing/shares.controller.js';
+import { SharesService } from './sharing/shares.service.js';
 
 /** Who people and programs are, beside client certificates, and what they may do. */
 @Module({
-  imports: [ServerModule],
-  controllers: [OidcController, AuthGroupsController, AuthTokensController, AuthLoginsController, PasskeysController, SelfController],
-  providers: [AuthGroupsService, AuthTokensService, AuthLoginsService, LoginLinksService, PasskeysService, OpenFgaTuples],
+  imports: [CertificatesModule, OperationsModule, ServerModule],
+  controllers: [
+    OidcController,
+    AuthGroupsController,
+    AuthTokensController,
+    AuthLoginsController,
+    PasskeysController,
+    SelfController,
+    SharesController,
+  ],
+  providers: [
+    AuthGroupsService,
+    AuthTokensService,
+    AuthLoginsService,
+    LoginLinksService,
+    PasskeysService,
+    OpenFgaTuples,
+    ColleagueAccessService,
+    SharesService,
+    ShareWorkflow,
+    StackOperations,
+  ],
 })
 export class IdentityModule {}

@@ -45,6 +45,7 @@ import { requireCeilingEnforceable } from '@incus/db/repositories/admission/egre
 import { inTurns } from '../core/sliced-read.js';
 import { instanceUrls, OWNERS_SLICE } from '../core/instance-urls.js';
 import { warnOfEmptyEgress, warnOfRemovedEgress } from '../instances/core/lifted-egress.js';
+import { openedProjectWarning } from './ways-to-root.js';
 
 /** Every project with profiles of its own has one of this name, which goes with it. */
 const DEFAULT_PROFILE = 'default';
@@ -130,6 +131,8 @@ export class ProjectsService {
       tx.emit(projectEvent(caller, 'project-updated', name));
     });
     warnOfRemovedEgress(caller, `Project ${quote(name)}`, current.config, change(current).config);
+    const opened = this.store.readNow((view) => openedProjectWarning(view, name, current.config, change(current).config));
+    if (opened !== undefined) caller.warn?.(opened);
   }
 
   rename(caller: Caller, name: string, newName: string): Operation {

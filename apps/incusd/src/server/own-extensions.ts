@@ -136,6 +136,8 @@ export const OWN: readonly string[] = [
   'x_member_successors',
   // `config` and `PATCH` of a stack, and `stack` of `/1.0/x-protection`.
   'x_stack_policy',
+  // `/1.0/x-shares`, and `recovery-codes` and `client-tokens` below `/1.0/x-auth`.
+  'x_project_sharing',
   // `x_policy` in the restore of a snapshot, and `rewind_policy` in a restore in place and the rollback of a stack.
   'x_policy_rewind',
   // The keys `ingress.routes.NAME.OPTION`, routes of the server, the check `request`, and `/1.0/x-route-log`.

@@ -29,6 +29,7 @@ export function supportedExtensions(gate?: Pick<VersionGate, 'has'>): readonly s
     ...unless('policyRewinds', ['x_policy_rewind']),
     ...unless('routeOptions', ['x_route_options']),
     ...unless('stackPolicy', ['x_stack_policy']),
+    ...unless('sharing', ['x_project_sharing']),
     ...unless('stacks', ['x_stacks']),
     ...unless('protectionSetup', ['x_protection_setup']),
     ...unless('backupSets', ['x_backup_sets']),

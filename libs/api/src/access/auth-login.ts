@@ -33,11 +33,13 @@ export interface AuthLoginLink {
   expires_at: string;
 }
 
-/** `POST /1.0/x-auth/login`, for everybody: one of the two. `DELETE` logs out. */
+/** `POST /1.0/x-auth/login`, for everybody: one of the three. `DELETE` logs out. */
 export interface AuthLoginPost {
   token?: string;
   /** WebAuthn's `AuthenticationResponseJSON`, for the options of `POST /1.0/x-auth/login/options`. */
   passkey?: unknown;
+  /** Works once. */
+  recovery_code?: string;
 }
 
 /** The reply also sets the cookie. */
@@ -50,7 +52,7 @@ export interface AuthLoginProof {
 export interface AuthLogin {
   id: string;
   identity: string;
-  /** `link` or `passkey`. */
+  /** `link`, `passkey` or `recovery-code`. */
   method: string;
   address: string;
   user_agent: string;

@@ -43,4 +43,5 @@ export type EntityPath =
   | 'x-backup-repositories/*/backups/*'
   | 'x-notification-targets/*'
   | 'x-route-certificates/*'
+  | 'x-shares/*'
   | 'x-stacks/*';

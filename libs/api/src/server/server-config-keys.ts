@@ -203,6 +203,7 @@ const KEYS = {
   'core.https_floating_address': global({ check: optional(isIp) }),
   'core.https_trusted_proxy': global({ check: optional(listOf(isIp)) }),
   'core.login_expiry': global({ default: '12H', check: optional(loginLifetimeError) }),
+  'core.login_idle_expiry': global({ default: '30d', check: optional(loginLifetimeError) }),
   'core.metrics_address': listener(),
   'core.metrics_authentication': global({ type: 'bool', default: 'true' }),
   'core.proxy_http': global({ sensitive: true, check: oneLine }),

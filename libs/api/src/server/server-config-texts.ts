@@ -95,6 +95,7 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
     'A [floating address](../networks/floating-addresses.md#the-api-and-the-console) at which one server serves the API, on the port of its `core.https_address`.',
   'core.https_trusted_proxy': 'Addresses of proxies that send the addresses of clients in the PROXY protocol, separated by commas.',
   'core.login_expiry': 'How long a [login by link or passkey](../access/browser-login.md) lasts, such as `30M` or `7d`; at most one year.',
+  'core.login_idle_expiry': 'How long the login of a [colleague](../tasks/share-a-project.md) lasts after its last use; at most one year.',
   'core.metrics_address': 'Address and port for metrics only.',
   'core.metrics_authentication': 'Whether metrics need a client certificate.',
   'core.proxy_http':

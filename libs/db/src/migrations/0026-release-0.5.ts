@@ -44,6 +44,13 @@ CREATE TABLE instances_ends (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, inst
   output TEXT NOT NULL, UNIQUE (instance_id), FOREIGN KEY (instance_id) REFERENCES instances (id) ON DELETE CASCADE);
 CREATE TABLE instances_deletions (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, project_id INTEGER NOT NULL, name TEXT NOT NULL,
   ends TEXT NOT NULL, output TEXT NOT NULL, UNIQUE (project_id, name), FOREIGN KEY (project_id) REFERENCES projects (id) ON DELETE CASCADE);
+CREATE TABLE auth_colleagues (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, name TEXT NOT NULL, UNIQUE (name));
+CREATE TABLE auth_recovery_codes (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, colleague_id INTEGER NOT NULL, code_hash TEXT NOT NULL,
+  UNIQUE (code_hash), FOREIGN KEY (colleague_id) REFERENCES auth_colleagues (id) ON DELETE CASCADE);
+CREATE TABLE auth_colleagues_clients (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, colleague_id INTEGER NOT NULL, certificate_id INTEGER,
+  token_id INTEGER, FOREIGN KEY (colleague_id) REFERENCES auth_colleagues (id) ON DELETE CASCADE,
+  FOREIGN KEY (certificate_id) REFERENCES certificates (id) ON DELETE CASCADE,
+  FOREIGN KEY (token_id) REFERENCES certificates_tokens (id) ON DELETE CASCADE);
 ALTER TABLE instances_failovers ADD COLUMN earlier_image TEXT;
 `,
   sqlWhenFrom: keptDefaults(26),

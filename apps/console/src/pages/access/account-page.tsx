@@ -7,6 +7,7 @@ import { Facts } from '../../ui/values.js';
 import { canHaveLogins, useIdentityName, useOwnIdentity } from './identities.js';
 import { LoginsCard } from './logins-card.js';
 import { PasskeysCard } from './passkeys-card.js';
+import { RecoveryCard } from './recovery-card.js';
 import { objectText, ROLES } from './roles.js';
 
 const METHODS: Readonly<Record<string, string>> = {
@@ -56,6 +57,7 @@ export function AccountPage(): ReactNode {
       </div>
       {canHaveLogins(owner) ? (
         <>
+          <RecoveryCard />
           <LoginsCard owner={owner} />
           <PasskeysCard owner={owner} />
         </>

@@ -78,7 +78,7 @@ export function LoginsCard({ owner }: { readonly owner?: string }): ReactNode {
                 ),
               },
               { title: 'Address', isMinor: true, cell: ({ address }) => address },
-              { title: 'By', isMinor: true, cell: ({ method }) => sentenceOf(method) },
+              { title: 'By', isMinor: true, cell: ({ method }) => sentenceOf(method.replace('-', ' ')) },
               { title: 'Began', isMinor: true, cell: ({ created_at }) => <Time value={created_at} /> },
               { title: 'Expires', isMinor: true, cell: ({ expires_at }) => <Time value={expires_at} /> },
               {

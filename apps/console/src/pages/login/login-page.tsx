@@ -76,6 +76,7 @@ export function LoginPage({ problem, onLoggedIn, formerUser }: LoginPageProps): 
     queryFn: async () => (await anonymous.get<AuthMethods>('/1.0/x-auth/methods')).value,
   }).data;
   const [link, setLink] = useState('');
+  const [code, setCode] = useState('');
   const { mutate, error, isPending } = useMutation({ mutationFn: (how: () => Promise<void>) => how(), onSuccess: onLoggedIn });
   const hasPasskey = methods?.passkey === true && 'PublicKeyCredential' in window;
   return (
@@ -99,7 +100,7 @@ export function LoginPage({ problem, onLoggedIn, formerUser }: LoginPageProps): 
         </Button>
       )}
       {(methods?.oidc || hasPasskey) && <div className="divider">or</div>}
-      <p>Run this on the server, and open the link that it prints:</p>
+      <p>Run this on the server or on a computer that it trusts, and open the link that it prints:</p>
       <CodeBlock text="incus auth login-link" label="Copy the command" />
       <form
         className="login-link"
@@ -110,6 +111,17 @@ export function LoginPage({ problem, onLoggedIn, formerUser }: LoginPageProps): 
       >
         <TextField label="If the link names a different address, paste it here" value={link} onChange={setLink} required />
         <Button type="submit">Log in</Button>
+      </form>
+      <div className="divider">or</div>
+      <form
+        className="login-link"
+        onSubmit={(event) => {
+          event.preventDefault();
+          mutate(() => logIn({ recovery_code: code.trim() }));
+        }}
+      >
+        <TextField label="Recovery code of a shared project" value={code} onChange={setCode} required />
+        <Button type="submit">Use the code</Button>
       </form>
       <ManualLink page="access/browser-login">Other ways to log in</ManualLink>
     </LoginFrame>

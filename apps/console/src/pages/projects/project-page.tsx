@@ -19,7 +19,8 @@ import { type Feature, FEATURES, hasFeature } from '../objects/inherited.js';
 import { ObjectMenu } from '../objects/object-menu.js';
 import { ObjectPage, Sections } from '../objects/object-page.js';
 import { InUse, UsedBy } from '../objects/used-by.js';
-import { contentsOf, isRestricted } from './project.js';
+import { ColleaguesCard } from './colleagues-card.js';
+import { contentsOf, isRestricted, useMayShare } from './project.js';
 import { Quotas } from './quotas.js';
 import { DomainsCard } from '../ingress/domains-card.js';
 
@@ -42,6 +43,7 @@ function Shown({ project, tab }: { readonly project: Project; readonly tab: stri
   const { name } = project;
   const isCurrent = useSession().project === name;
   const canEdit = useMay(undefined, name)('project', 'can_edit');
+  const isShareable = useMayShare() && name !== 'default';
   const isRemovable = canEdit && name !== 'default';
   const badges = (
     <>
@@ -66,7 +68,10 @@ function Shown({ project, tab }: { readonly project: Project; readonly tab: stri
     );
   const overview = (
     <div className="with-aside">
-      <Quotas project={name} canEdit={canEdit} />
+      <div className="stack">
+        {isShareable && <ColleaguesCard project={name} />}
+        <Quotas project={name} canEdit={canEdit} />
+      </div>
       <div className="stack">
         <Card title="Features">
           <Facts facts={{ 'Its own': features(true), 'From default': features(false) }} />

@@ -1,4 +1,4 @@
-import { FolderOpen, Plus } from 'lucide-react';
+import { FolderOpen, Plus, UserPlus } from 'lucide-react';
 import type { ReactNode } from 'react';
 import type { Project } from '@incus/api/projects/project.js';
 import { path } from '@incus/client/calls.js';
@@ -12,7 +12,8 @@ import { Badge, None } from '../../ui/values.js';
 import { Named, ObjectList } from '../objects/object-list.js';
 import { countsOf, usersOf } from '../objects/users.js';
 import { CreateProject } from './create-project.js';
-import { contentsOf, isRestricted } from './project.js';
+import { contentsOf, isRestricted, useMayShare } from './project.js';
+import { ShareProject } from './share-project.js';
 
 function Quotas({ project }: { readonly project: Project }): ReactNode {
   const limits = Object.entries(project.config).filter(([key]) => key.startsWith('limits.'));
@@ -36,12 +37,22 @@ export function ProjectsPage(): ReactNode {
       Create project
     </Button>
   );
+  const share = useMayShare() && (
+    <Button icon={UserPlus} onClick={() => openDialog(<ShareProject />)}>
+      Share a project
+    </Button>
+  );
   return (
     <Page
       title="Projects"
       description="Separate sets of instances, each with its own quotas and access."
       manual="instances/projects-and-profiles#projects"
-      actions={create}
+      actions={
+        <>
+          {share}
+          {create}
+        </>
+      }
     >
       <Loaded query={projects}>
         {(rows) => (

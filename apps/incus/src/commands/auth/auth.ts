@@ -7,9 +7,11 @@ import { passkeys } from './passkey.js';
 import { roles } from './role.js';
 import { tokens } from './token.js';
 import { whoami } from './whoami.js';
+import { clientToken } from './client-token.js';
+import { recoveryCodes } from './recovery-codes.js';
 
 export const auth = group({
   name: 'auth',
   short: 'Manage authorization groups, roles, logins and API tokens',
-  commands: [groups, identities, logins, loginLink, passkeys, roles, tokens, whoami],
+  commands: [clientToken, groups, identities, logins, loginLink, passkeys, recoveryCodes, roles, tokens, whoami],
 });

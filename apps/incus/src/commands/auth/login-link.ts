@@ -18,7 +18,8 @@ export const loginLink = command({
   short: 'Print a single-use link that logs a browser in',
   long: `Print a single-use link that logs a browser in
 
-The link works once, within 15 minutes. Without an identity the browser gets your own rights.
+The link works once, within 15 minutes, or within a day if it is for a colleague of
+"incus project share". Without an identity the browser gets your own rights.
 
 An administrator can name:
   user/NAME         a person, with the roles of the groups that list this name

@@ -34,7 +34,7 @@ Default column layout: inmace
 Columns (-c):
   i - ID
   n - Identity
-  m - Method: link or passkey
+  m - Method: link, passkey or recovery-code
   a - Address from which the browser logged in
   b - Browser (user agent)
   c - Creation date

@@ -29,7 +29,7 @@ export async function changeProtection(
   return plan;
 }
 
-function printPlan({ changes, notes }: ProtectionPlan): void {
+export function printPlan({ changes, notes }: ProtectionPlan): void {
   printLine(changes.length === 0 ? 'Nothing to change' : 'Plan:');
   for (const text of changes) printLine(`  ${text}`);
   for (const note of notes) printLine(`Note: ${note}`);

@@ -1,4 +1,5 @@
 import type { AuthRole } from '@incus/api/access/auth-group.js';
+import { certificateOwners } from '@incus/db/repositories/access/auth-colleagues.repository.js';
 import { listAuthGroups, type MemberKind } from '@incus/db/repositories/access/auth-groups.repository.js';
 import { type CertificateRecord, listCertificates } from '@incus/db/repositories/access/certificates.repository.js';
 import type { View } from '@incus/db/store/store.js';
@@ -21,6 +22,9 @@ export function accessTo(view: View, project: string, instance = ''): readonly A
   for (const { members, roles } of listAuthGroups(view))
     for (const { role } of roles.filter((granted) => isAbout(granted, project, instance)))
       entries.push(...members.map(({ kind, name }) => ({ identifier: name, role, provider: kind })));
+  for (const [identifier, owner] of certificateOwners(view))
+    for (const { role } of entries.filter((entry) => entry.provider === 'user' && entry.identifier === owner))
+      entries.push({ identifier, role, provider: 'tls' });
   const distinct = new Map(entries.map((entry) => [JSON.stringify(entry), entry]));
   return distinct.size === 0 ? null : [...distinct.values()];
 }

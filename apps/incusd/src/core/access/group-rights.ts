@@ -3,6 +3,7 @@ import { Fault } from '@incus/base/fault.js';
 import type { AuthRole } from '@incus/api/access/auth-group.js';
 import type { EventLifecycleRequestor } from '@incus/api/server/event.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { certificateOwners } from '@incus/db/repositories/access/auth-colleagues.repository.js';
 import {
   AUTH_GROUP_TABLES,
   type AuthGroupRecord,
@@ -34,6 +35,8 @@ interface Known {
   readonly groups: ReadonlyMap<string, AuthGroupRecord>;
   readonly tokens: ReadonlyMap<string, AuthTokenRecord>;
   readonly tokenIds: ReadonlyMap<string, number>;
+  /** A colleague's certificate is in the groups of that user. */
+  readonly owners: ReadonlyMap<string, string>;
 }
 
 /**
@@ -130,10 +133,12 @@ export class GroupRights {
       if (route !== 'groups' && route !== 'openfga') return undefined;
     }
     if (kind === 'token' && !this.current().tokenIds.has(name)) throw new Fault('forbidden', `Token ${quote(name)} was deleted`);
+    const owner = kind === 'tls' ? this.current().owners.get(name) : undefined;
     const isIn = ({ members }: AuthGroupRecord): boolean =>
       members.some(
         (member) =>
           (member.kind === kind && (member.name === name || member.name === alias)) ||
+          (member.kind === 'user' && member.name === owner) ||
           (member.kind === 'claim' && claims.includes(member.name)),
       );
     const names = [...this.current().groups.values()].filter(isIn).map((group) => group.name);
@@ -147,6 +152,7 @@ export class GroupRights {
       return {
         groups: new Map(listAuthGroups(view).map((group) => [group.name, group])),
         tokens,
+        owners: certificateOwners(view),
         tokenIds: new Map([...tokens.values()].map(({ name, id }) => [name, id])),
       };
     });

@@ -23,7 +23,15 @@ const ofServer = (entitlement: Entitlement): Need => ({ entitlement, type: 'serv
 const EVERYTHING = ofServer('can_edit');
 
 /** Below `x-auth`: everybody has their own, and the services decide about those of others. */
-const OWN_LOGINS: ReadonlySet<string> = new Set(['methods', 'login', 'login-links', 'logins', 'passkeys']);
+const OWN_LOGINS: ReadonlySet<string> = new Set([
+  'methods',
+  'login',
+  'login-links',
+  'logins',
+  'passkeys',
+  'recovery-codes',
+  'client-tokens',
+]);
 
 /**
  * @param path Decoded segments below /1.0. @param reads Whether the request only looks.

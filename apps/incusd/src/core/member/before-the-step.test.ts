@@ -76,6 +76,11 @@ test.each<Parameters<DaemonSlice['ask']>>([
   expect(await errorOf(method, path, body)).toMatch(GATED);
 });
 
+test('without the tables of colleagues, no project is shared', async () => {
+  expect(await errorOf('POST', '/1.0/x-shares', { project: 'team', name: 'ann' })).toContain('the upgrade is not finalized');
+  expect(await slice.ok('GET', '/1.0/x-shares')).toEqual([]);
+});
+
 test('without their tables there are no logins or passkeys, and groups work', async () => {
   const browser = new LoginBrowser(await slice.listen(), 'incus.example.org');
   Object.assign(browser, { proof: 'proof', cookie: '__Host-incus_login_443=secret' });

@@ -196,6 +196,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('limits.snapshots'), 24],
   [keysBelow('restricted.networks.mesh.'), 24],
   [key('core.login_expiry'), 20],
+  [key('core.login_idle_expiry'), 26],
   [key('images.catalog_server'), 20],
   [key('operations.retention'), 19],
   [key('oidc.accept_id_tokens'), 19],
@@ -391,6 +392,8 @@ export const NEWER_FEATURES = {
   keptData: 26,
   // The tables `applied_sets_config` and `stack_series`.
   stackPolicy: 26,
+  // The tables of colleagues, and the workflow that shares a project.
+  sharing: 26,
   // Release 0.4.0 ignores `x_policy` and `rewind_policy` of a restore.
   policyRewinds: 26,
   // A member of release 0.4.0 cannot fence itself.

@@ -8,7 +8,8 @@ import type { TrustStore } from '../../core/access/trust.js';
 import { clock } from '../../core/clock.js';
 import type { VersionGate } from '../../core/member/version-gate.js';
 import { hashOf, TIMER_MAX_MS } from '../tokens/token-holders.js';
-import { cookieSecretsOf } from './login-cookie.js';
+import { cookieHeader, LASTING_COOKIE_S, loginCookiesOf } from './login-cookie.js';
+import type { LoginRenewals } from './login-renewals.js';
 
 const shown = new WeakMap<IncomingMessage, AuthLoginRecord>();
 
@@ -28,6 +29,7 @@ export class BrowserLogins {
     private readonly trust: TrustStore,
     private readonly gate: VersionGate,
     private readonly nowMs: () => number,
+    private readonly renewals: LoginRenewals,
   ) {
     const checkAll = (): void => [...this.used.keys()].forEach((uuid) => this.check(uuid));
     store.watch(({ changes }) => void (changes.some(({ table }) => table === 'auth_logins') && checkAll()), { onGap: checkAll });
@@ -36,17 +38,19 @@ export class BrowserLogins {
   /** @param response Undefined for a connection that is being upgraded. @throws Fault `unauthenticated`, `unavailable` */
   async holder(proof: string, request: IncomingMessage, response: ServerResponse | undefined): Promise<Identity> {
     const find = (view: View): AuthLoginRecord | undefined => this.find(view, 'proof_hash', hashOf(proof));
-    const secrets = cookieSecretsOf(request);
+    const cookies = loginCookiesOf(request);
     let login = this.store.readNow(find);
-    if (login === undefined && secrets.length > 0) {
+    if (login === undefined && cookies.length > 0) {
       // The login may have been created on another member a moment ago.
       await this.store.read(() => undefined);
       login = this.store.readNow(find);
     }
-    if (login === undefined || !secrets.map(hashOf).includes(login.cookieHash)) throw refused();
+    const cookie = cookies.find(([, secret]) => hashOf(secret) === login?.cookieHash);
+    if (login === undefined || cookie === undefined) throw refused();
     const identity = this.identityOf(login, request, response);
     this.connections.use(login.uuid, request, response);
     if (!this.used.has(login.uuid)) this.awaitExpiry(login.uuid, Date.parse(login.expiresAt));
+    if (this.renewals.noteUse(login, new Date(this.nowMs()))) response?.setHeader('set-cookie', cookieHeader(cookie, LASTING_COOKIE_S));
     shown.set(request, login);
     return identity;
   }
@@ -65,17 +69,24 @@ export class BrowserLogins {
   }
 
   private awaitExpiry(uuid: string, endMs: number): void {
-    const onTime = (): void => (endMs <= this.nowMs() ? this.end(uuid) : this.awaitExpiry(uuid, endMs));
-    this.used.set(uuid, clock.after(Math.min(endMs - this.nowMs(), TIMER_MAX_MS), onTime));
+    clearTimeout(this.used.get(uuid));
+    this.used.set(
+      uuid,
+      clock.after(Math.min(endMs - this.nowMs(), TIMER_MAX_MS), () => this.check(uuid)),
+    );
   }
 
+  /** A renewal may have moved its end. */
   private check(uuid: string): void {
-    if (this.store.readNow((view) => this.find(view, 'uuid', uuid)) === undefined) this.end(uuid);
+    const login = this.store.readNow((view) => this.find(view, 'uuid', uuid));
+    if (login === undefined) this.end(uuid);
+    else this.awaitExpiry(uuid, Date.parse(login.expiresAt));
   }
 
   private end(uuid: string): void {
     clearTimeout(this.used.get(uuid));
     this.used.delete(uuid);
+    this.renewals.forget(uuid);
     this.connections.dropBusy(uuid);
   }
 }

@@ -1,4 +1,3 @@
-import { X509Certificate } from 'node:crypto';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { listAuthGroups } from '@incus/db/repositories/access/auth-groups.repository.js';
@@ -9,7 +8,6 @@ import type { View } from '@incus/db/store/store.js';
 import { may } from '../../core/access/authorizer.js';
 import type { Caller } from '../../core/access/caller.js';
 import { SERVER } from '../../core/access/entitlements.js';
-import type { TrustStore } from '../../core/access/trust.js';
 import type { Visitor } from './visitor.js';
 
 /** Which identities can have logins, links and passkeys. `docs/decisions/0037-browser-logins.md` gives the reasons. */
@@ -79,11 +77,4 @@ function certificateHolder(view: View, prefix: string): Holder {
   const { id, fingerprint, type, name } = getCertificate(view, prefix);
   if (type !== 'client') throw invalid(`Certificate ${quote(name)} is of type ${type}. Only a client certificate can have a login`);
   return { kind: 'tls', holder: fingerprint, certificateId: id };
-}
-
-/** The moment in milliseconds after which a holder has no login: the end of its certificate. 0 if the CA has revoked that. */
-export function endOfHolder(view: View, trust: TrustStore, { kind, holder }: Holder): number {
-  if (kind !== 'tls') return Number.POSITIVE_INFINITY;
-  const { raw, validTo } = new X509Certificate(getCertificate(view, holder).certificate);
-  return trust.canBeTrusted(holder, raw) ? Date.parse(validTo) : 0;
 }

@@ -15,8 +15,10 @@ import { requireRights } from '../../core/access/commit-rights.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { HttpsListener } from '../../server/https-listener.js';
 import { StoreOf } from '../../core/store.port.js';
+import { INVITATION_LIFETIME_MS } from '../certificates/colleague-clients.js';
 import { hashOf } from '../tokens/token-holders.js';
 import { currentLogin, idOf, isAdministrator, namedHolder, ownHolder, ownIdOf } from './holders.js';
+import { isSliding } from './login-renewals.js';
 import { auditAs, AuthLoginsService, loginFailed, type NewLogin, newSecret } from './logins.service.js';
 import type { Visitor } from './visitor.js';
 
@@ -43,17 +45,18 @@ export class LoginLinksService {
     const origins = this.originsFor(visitor);
     const [token, now] = [newSecret(), this.logins.now()];
     const lifetimeMs = this.lifetimeMs(visitor, expiry, now);
-    const expiresAt = new Date(now.getTime() + LINK_LIFETIME_MS).toISOString();
-    const id = await this.store.transaction(async (tx) => {
+    const { id, expiresAt } = await this.store.transaction(async (tx) => {
       requireRights(tx, visitor.caller.requestor);
       const holder = isOwn ? ownHolder(tx, visitor) : namedHolder(tx, identity);
       const login = currentLogin(tx, visitor, now.toISOString());
       const parent = login !== undefined && idOf(login) === idOf(holder) ? login : undefined;
       const isTemporary = expiry !== '' || parent?.isTemporary === true;
-      const link = { ...holder, tokenHash: hashOf(token), loginId: parent?.id ?? null, lifetimeMs, isTemporary, expiresAt };
+      const isInvitation = !isOwn && isSliding(tx, { ...holder, isTemporary });
+      const end = new Date(now.getTime() + (isInvitation ? INVITATION_LIFETIME_MS : LINK_LIFETIME_MS)).toISOString();
+      const link = { ...holder, tokenHash: hashOf(token), loginId: parent?.id ?? null, lifetimeMs, isTemporary, expiresAt: end };
       this.logins.prune(tx);
       insertAuthLoginLink(tx, link);
-      return idOf(holder);
+      return { id: idOf(holder), expiresAt: end };
     });
     visitor.audit({ objects: [id] });
     return { identity: id, token, urls: origins.map((origin) => `${origin}/ui/login#${token}`), expires_at: expiresAt };

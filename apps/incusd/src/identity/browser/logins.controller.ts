@@ -2,8 +2,10 @@ import { Controller, Delete, Get, Inject, Post } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
 import { invalid } from '@incus/base/fault.js';
-import type { AuthLoginLinksPost, AuthLoginProof, AuthMethods } from '@incus/api/access/auth-login.js';
+import type { AuthLoginLinksPost, AuthLoginPost, AuthLoginProof, AuthMethods } from '@incus/api/access/auth-login.js';
 import { AuthLoginLinksPostSchema, AuthLoginPostSchema } from '@incus/api/access/auth-login.schema.js';
+import type { AuthClientTokensPost } from '@incus/api/access/sharing.js';
+import { AuthClientTokensPostSchema } from '@incus/api/access/sharing.schema.js';
 import { decode } from '@incus/api/values/decode.js';
 import { isTrusted } from '../../core/access/caller.js';
 import { readJson } from '../../core/http/body.js';
@@ -12,14 +14,21 @@ import { streamed } from '../../core/http/streamed-list.js';
 import { type Reply, sync } from '../../core/http/reply.js';
 import { HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../core/http/request.js';
 import { type Logins, LoginsOf } from '../logins.js';
-import { loginCookie } from './login-cookie.js';
+import { ColleagueAccessService } from './colleague-access.service.js';
+import { LASTING_COOKIE_S, loginCookie } from './login-cookie.js';
 import { LoginLinksService } from './login-links.service.js';
-import { AuthLoginsService } from './logins.service.js';
+import { AuthLoginsService, type NewLogin } from './logins.service.js';
 import { ANSWER_BYTES_MAX } from './passkey-answer.js';
 import { PasskeysService } from './passkeys.service.js';
 import { type Visitor, VisitorOf } from './visitor.js';
 
 const NO_STORE = { 'cache-control': 'no-store' };
+
+interface WayIn {
+  /** For the audit log. */
+  readonly protocol: string;
+  readonly logIn: () => Promise<NewLogin>;
+}
 
 @Controller('1.0/x-auth')
 export class AuthLoginsController {
@@ -27,6 +36,7 @@ export class AuthLoginsController {
     @Inject(AuthLoginsService) private readonly logins: AuthLoginsService,
     @Inject(LoginLinksService) private readonly links: LoginLinksService,
     @Inject(PasskeysService) private readonly passkeys: PasskeysService,
+    @Inject(ColleagueAccessService) private readonly colleagues: ColleagueAccessService,
     @LoginsOf private readonly credentials: Logins,
   ) {}
 
@@ -51,12 +61,12 @@ export class AuthLoginsController {
   @Post('login')
   @RouteConfig({ anonymous: true, body: 'stream' })
   async logIn(@VisitorOf visitor: Visitor, @HttpRequest request: FastifyRequest): Promise<Reply> {
-    const { token, passkey } = decode(AuthLoginPostSchema, await readJson(request, ANSWER_BYTES_MAX));
-    if ((token === '') === ((passkey ?? null) === null)) throw invalid('A login needs either "token" or "passkey"');
+    const [way, ...others] = this.waysIn(visitor, decode(AuthLoginPostSchema, await readJson(request, ANSWER_BYTES_MAX)));
+    if (way === undefined || others.length > 0) throw invalid('A login needs either "token", "passkey" or "recovery_code"');
     if (visitor.site === undefined) throw invalid('A login needs HTTPS');
-    if (!isTrusted(visitor.caller)) visitor.audit({ user: '', protocol: token === '' ? 'passkey' : 'link' });
-    const { proof, cookie, expiresAt } = await (token === '' ? this.passkeys.logIn(visitor, passkey) : this.links.logIn(visitor, token));
-    const maxAgeS = Math.ceil((Date.parse(expiresAt) - this.logins.now().getTime()) / 1000);
+    if (!isTrusted(visitor.caller)) visitor.audit({ user: '', protocol: way.protocol });
+    const { proof, cookie, expiresAt, isSliding } = await way.logIn();
+    const maxAgeS = isSliding ? LASTING_COOKIE_S : Math.ceil((Date.parse(expiresAt) - this.logins.now().getTime()) / 1000);
     const headers = { ...NO_STORE, 'set-cookie': loginCookie(visitor.site, cookie, maxAgeS) };
     return sync({ proof, expires_at: expiresAt } satisfies AuthLoginProof, undefined, headers);
   }
@@ -76,5 +86,30 @@ export class AuthLoginsController {
   async revoke(@VisitorOf visitor: Visitor, @PathName('id') id: string): Promise<Reply> {
     await this.logins.revoke(visitor, id);
     return sync();
+  }
+
+  @Get('recovery-codes')
+  async recoveryStatus(@VisitorOf visitor: Visitor): Promise<Reply> {
+    return sync(await this.colleagues.recoveryStatus(visitor));
+  }
+
+  /** The body is not read. */
+  @Post('recovery-codes')
+  @RouteConfig({ body: 'stream' })
+  async recoveryCodes(@VisitorOf visitor: Visitor): Promise<Reply> {
+    return sync(await this.colleagues.replaceCodes(visitor), undefined, NO_STORE);
+  }
+
+  @Post('client-tokens')
+  async clientToken(@VisitorOf visitor: Visitor, @Json(AuthClientTokensPostSchema) post: AuthClientTokensPost): Promise<Reply> {
+    return sync(await this.colleagues.clientToken(visitor, post), undefined, NO_STORE);
+  }
+
+  private waysIn(visitor: Visitor, { token, passkey, recovery_code: code }: Required<AuthLoginPost>): WayIn[] {
+    const ways: WayIn[] = [];
+    if (token !== '') ways.push({ protocol: 'link', logIn: () => this.links.logIn(visitor, token) });
+    if ((passkey ?? null) !== null) ways.push({ protocol: 'passkey', logIn: () => this.passkeys.logIn(visitor, passkey) });
+    if (code !== '') ways.push({ protocol: 'recovery-code', logIn: () => this.colleagues.logIn(visitor, code) });
+    return ways;
   }
 }

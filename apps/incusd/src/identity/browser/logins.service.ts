@@ -4,6 +4,7 @@ import { Fault, invalid, notFound } from '@incus/base/fault.js';
 import type { AuthLogin } from '@incus/api/access/auth-login.js';
 import { loginLifetimeMs } from '@incus/api/access/login-lifetime.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { colleagueOf } from '@incus/db/repositories/access/auth-colleagues.repository.js';
 import type { Holder } from '@incus/db/repositories/access/auth-holders.js';
 import {
   type AuthLoginRecord,
@@ -21,13 +22,16 @@ import { lifecycleEvent } from '../../core/events/event-hub.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
 import { hashOf } from '../tokens/token-holders.js';
-import { endOfHolder, idOf, managedBy } from './holders.js';
+import { endOfHolder } from './holder-end.js';
+import { idOf, managedBy } from './holders.js';
+import { idleLifetimeMs, isSliding } from './login-renewals.js';
 import type { Visitor } from './visitor.js';
 import { type TrustedClock, TrustedClockOf } from '../../core/member/trusted-clock.js';
 
 /** What a link or passkey entitles a browser to. */
 export interface Grant extends Pick<AuthLoginRecord, 'method' | 'passkeyId' | 'parentId' | 'isTemporary'> {
   readonly holder: Holder;
+  /** Of a login that does not last while it is used. */
   readonly endMs: number;
 }
 
@@ -36,6 +40,7 @@ export interface NewLogin {
   readonly proof: string;
   readonly cookie: string;
   readonly expiresAt: string;
+  readonly isSliding: boolean;
 }
 
 export const newSecret = (): string => randomBytes(32).toString('base64url');
@@ -73,9 +78,11 @@ export class AuthLoginsService {
   async create(visitor: Visitor, redeem: (tx: Tx, now: Date) => Grant): Promise<NewLogin> {
     const [uuid, proof, cookie, now] = [randomUUID(), newSecret(), newSecret(), this.now()];
     const { address } = visitor.caller.requestor;
-    const expiresAt = await this.store.transaction(async (tx) => {
+    const idleEndMs = now.getTime() + idleLifetimeMs(this.store, now);
+    const created = await this.store.transaction(async (tx) => {
       const { holder, endMs, ...grant } = redeem(tx, now);
-      const end = new Date(Math.min(endMs, endOfHolder(tx, this.trust, holder)));
+      const slides = isSliding(tx, { ...holder, ...grant });
+      const end = new Date(Math.min(slides ? idleEndMs : endMs, endOfHolder(tx, this.trust, holder)));
       if (end <= now) throw loginFailed(`the certificate of ${quote(idOf(holder))} has expired or was revoked`);
       this.prune(tx);
       insertAuthLogin(tx, {
@@ -84,10 +91,10 @@ export class AuthLoginsService {
       });
       const requestor = { username: holder.holder, protocol: holder.kind, address };
       tx.emit(lifecycleEvent({ requestor }, { action: 'auth-login-created', path: ['x-auth', 'logins', uuid] }));
-      return end.toISOString();
+      return { expiresAt: end.toISOString(), isSliding: slides };
     });
     visitor.audit({ objects: [`/1.0/x-auth/logins/${uuid}`] });
-    return { proof, cookie, expiresAt };
+    return { proof, cookie, ...created };
   }
 
   async list({ caller, login }: Visitor): Promise<AuthLogin[]> {
@@ -105,6 +112,9 @@ export class AuthLoginsService {
       visitor.caller.warn?.(
         `Passkey ${quote(name)} was registered after this login, and still works. To delete it: incus auth passkey delete ${id}`,
       );
+    const colleague = this.store.readNow((view) => colleagueOf(view, login));
+    if (colleague !== undefined)
+      visitor.caller.warn?.(`The clients and recovery codes of ${quote(colleague.name)} still work. "incus project unshare" ends them`);
   }
 
   /** @throws Fault `invalid` for a caller that is known in a different way */

@@ -26,6 +26,12 @@ import { type TrustedClock, TrustedClockOf } from '../../core/member/trusted-clo
 /** How often expired tokens are cleared away. They are refused from the moment they expire. */
 const SWEEP_MS = 60_000;
 
+/** For a token that belongs to somebody. */
+export interface TokenTerms {
+  readonly lifetimeMsMax: number;
+  readonly onInsert: (tx: Tx, id: number) => void;
+}
+
 /**
  * One-time tokens with which a stranger becomes a trusted client.
  *
@@ -63,19 +69,21 @@ export class CertificateTokens {
   }
 
   /** @throws Fault `invalid` when no client could reach us with it. */
-  async issue(caller: Caller, post: CertificatesPost): Promise<Operation> {
+  async issue(caller: Caller, post: CertificatesPost, terms?: TokenTerms): Promise<Operation> {
     if (this.serverConfig.values().text('core.https_address') === '')
       throw invalid("Can't issue token when server isn't listening on network");
     const secret = newSecret();
-    const expiresAt = expiryAfter(
-      new Date(this.trustedClock.latestMs()),
-      this.serverConfig.values().text('core.remote_token_expiry'),
-    )?.toISOString();
+    const now = new Date(this.trustedClock.latestMs());
+    const usualEndMs = expiryAfter(now, this.serverConfig.values().text('core.remote_token_expiry'))?.getTime() ?? Infinity;
+    const endMs = Math.min(usualEndMs, now.getTime() + (terms?.lifetimeMsMax ?? Infinity));
+    const expiresAt = endMs === Infinity ? undefined : new Date(endMs).toISOString();
     const { name, description, restricted } = post;
     const token = { secretHash: hashSecret(secret), name, description, restricted, projects: post.projects ?? [], expiresAt };
     const id = await this.store.transaction(async (tx) => {
       requireRights(tx, caller.requestor);
-      return insertCertificateToken(tx, token);
+      const inserted = insertCertificateToken(tx, token);
+      terms?.onInsert(tx, inserted);
+      return inserted;
     });
     return this.show(caller, { ...token, id }, secret, { ...post, projects: [...token.projects] });
   }

@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import type { Certificate, CertificatePut, CertificatesPost } from '@incus/api/access/certificate.js';
+import { addColleagueClient, colleagueOfToken } from '@incus/db/repositories/access/auth-colleagues.repository.js';
 import {
   type CertificateContent,
   type CertificateRecord,
@@ -13,7 +14,7 @@ import {
   updateCertificate,
 } from '@incus/db/repositories/access/certificates.repository.js';
 import { setApplicant } from '@incus/db/repositories/cluster/join-tokens.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Store, Tx } from '@incus/db/store/store.js';
 import type { LifecycleAction } from '@incus/api/server/lifecycle-actions.js';
 import { type Caller, DEFAULT_PROJECT, isTrusted } from '../../core/access/caller.js';
 import { demand, may } from '../../core/access/authorizer.js';
@@ -26,7 +27,7 @@ import type { Operation } from '../../core/operations/operation.js';
 import { StoreOf } from '../../core/store.port.js';
 import { CertificateTokens } from './certificate-tokens.service.js';
 import { type ClientCertificate, readBase64Certificate, readCertificate, readPemCertificate } from './client-certificate.js';
-import { decodeToken } from './trust-token.js';
+import { decodeToken, hashSecret } from './trust-token.js';
 import { type TrustedClock, TrustedClockOf } from '../../core/member/trusted-clock.js';
 
 /** How a request reached us, as far as a certificate can be taken from it. */
@@ -103,6 +104,7 @@ export class CertificatesService {
     if (connection.certificate === undefined || !this.trust.canBeTrusted(own.fingerprint, connection.certificate))
       throw new Fault('forbidden', 'Client certificate is not signed by the CA of this server');
     const used = await this.store.transaction(async (tx) => {
+      const owner = colleagueOfToken(tx, hashSecret(shown.token.secret));
       const token = this.tokens.redeem(tx, shown.token.secret, this.trustedClock.latestMs());
       const certificate = own;
       const content: CertificateContent = {
@@ -115,6 +117,7 @@ export class CertificatesService {
         projects: token.projects,
       };
       await insertCertificate(tx, content);
+      if (owner !== undefined) addColleagueClient(tx, owner, { certificateId: getCertificate(tx, certificate.fingerprint).id });
       tx.emit(certificateEvent(caller, 'certificate-created', certificate.fingerprint));
       return { token: token.id, fingerprint: certificate.fingerprint };
     });
@@ -168,12 +171,14 @@ export class CertificatesService {
 
   async remove(caller: Caller, prefix: string): Promise<void> {
     demand(caller, 'can_edit', { type: 'certificate', project: '', name: '' });
-    await this.store.transaction(async (tx) => {
-      const certificate = getCertificate(tx, prefix);
-      await deleteCertificate(tx, certificate.id);
-      if (this.trust.hasAuthority) keepLimited(tx, certificate, this.trustedClock.confirmedMs());
-      tx.emit(certificateEvent(caller, 'certificate-deleted', certificate.fingerprint));
-    });
+    await this.store.transaction((tx) => this.removeIn(tx, caller, prefix));
+  }
+
+  async removeIn(tx: Tx, caller: Caller, prefix: string): Promise<void> {
+    const certificate = getCertificate(tx, prefix);
+    await deleteCertificate(tx, certificate.id);
+    if (this.trust.hasAuthority) keepLimited(tx, certificate, this.trustedClock.confirmedMs());
+    tx.emit(certificateEvent(caller, 'certificate-deleted', certificate.fingerprint));
   }
 }
 

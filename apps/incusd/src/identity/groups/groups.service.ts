@@ -1,9 +1,10 @@
-import { Injectable } from '@nestjs/common';
+import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid } from '@incus/base/fault.js';
 import type { AuthGroup, AuthGroupPut, AuthGroupsPost, AuthIdentity, AuthRole, AuthSelf } from '@incus/api/access/auth-group.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { LIST_LIMITS, requireAtMost } from '@incus/api/values/list-limits.js';
+import { certificateOwners } from '@incus/db/repositories/access/auth-colleagues.repository.js';
 import {
   type AuthGroupContent,
   type AuthGroupRecord,
@@ -32,6 +33,7 @@ import { routeOf } from '../../core/access/route-settings.js';
 import { lifecycleEvent } from '../../core/events/event-hub.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
+import { ColleagueClients } from '../certificates/colleague-clients.js';
 import { checkIdentityName, checkUserName } from '../identity-name.js';
 import { rootWarnings } from './root-roles.js';
 
@@ -45,6 +47,7 @@ export class AuthGroupsService {
   constructor(
     @StoreOf private readonly store: Store,
     @PeersOf private readonly peers: Peers,
+    @Inject(ColleagueClients) private readonly clients: ColleagueClients,
   ) {}
 
   async list(): Promise<AuthGroup[]> {
@@ -65,6 +68,8 @@ export class AuthGroupsService {
       for (const { kind, name } of groups.flatMap(({ members }) => members)) if (kind !== 'tls') names.set(`${kind}/${name}`, name);
       const identities = new Map([...names].map(([id, name]): [string, AuthIdentity] => [id, { id, name, groups: [] }]));
       for (const { name, members } of groups) for (const member of members) identities.get(idOf(member))?.groups.push(name);
+      for (const [fingerprint, owner] of certificateOwners(view))
+        identities.get(`tls/${fingerprint}`)?.groups.push(...(identities.get(`user/${owner}`)?.groups ?? []));
       return [...identities.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
     });
   }
@@ -84,7 +89,7 @@ export class AuthGroupsService {
   async create(caller: Caller, post: AuthGroupsPost): Promise<void> {
     checkIdentityName('group', post.name);
     const warnings = await this.store.transaction(async (tx) => {
-      const isFirst = listAuthGroups(tx).length === 0 && hasOpenOidc(new ServerConfigValues(readServerConfig(tx)));
+      const isFirst = wouldLimitOidc(tx);
       if (isFirst && caller.requestor.protocol === 'oidc')
         throw new Fault(
           'precondition',
@@ -101,14 +106,15 @@ export class AuthGroupsService {
 
   /** @param change Computes the new content, and may refuse (ETag). */
   async update(caller: Caller, name: string, change: (current: AuthGroup) => AuthGroupPut): Promise<void> {
-    const warnings = await this.store.transaction(async (tx) => {
+    const { warnings, tokenIds } = await this.store.transaction(async (tx) => {
       const group = getAuthGroup(tx, name);
       const content = this.gated(contentOf(tx, change(render(group)), group));
       updateAuthGroup(tx, group.id, content);
       forgetUsersWithoutGroup(tx, usersOf(group));
       tx.emit(groupEvent(caller, 'updated', name));
-      return rootWarnings(tx, content.roles, group.roles);
+      return { warnings: rootWarnings(tx, content.roles, group.roles), tokenIds: await this.clients.removeDeparted(tx, caller) };
     });
+    this.clients.forgetTokens(tokenIds);
     for (const text of warnings) caller.warn?.(text);
   }
 
@@ -121,12 +127,14 @@ export class AuthGroupsService {
   }
 
   async remove(caller: Caller, name: string): Promise<void> {
-    await this.store.transaction(async (tx) => {
+    const tokenIds = await this.store.transaction(async (tx) => {
       const group = getAuthGroup(tx, name);
       deleteAuthGroup(tx, group.id);
       forgetUsersWithoutGroup(tx, usersOf(group));
       tx.emit(groupEvent(caller, 'deleted', name));
+      return this.clients.removeDeparted(tx, caller);
     });
+    this.clients.forgetTokens(tokenIds);
   }
 
   private gated(content: AuthGroupContent): AuthGroupContent {
@@ -134,6 +142,10 @@ export class AuthGroupsService {
     return content;
   }
 }
+
+/** Whether a new group would be the one that limits OIDC users. */
+export const wouldLimitOidc = (view: View): boolean =>
+  listAuthGroups(view).length === 0 && hasOpenOidc(new ServerConfigValues(readServerConfig(view)));
 
 /** Whether OIDC users have full access that nobody has chosen for their class. */
 const hasOpenOidc = (config: ServerConfigValues): boolean =>

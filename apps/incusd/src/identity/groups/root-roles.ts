@@ -5,6 +5,7 @@ import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js
 import { quote } from '@incus/api/values/go-text.js';
 import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { waysToRoot } from '../../projects/ways-to-root.js';
 
 /** An operator of a project, an instance or a profile can make a container privileged. */
 const CONFIGURING_TYPES: readonly string[] = ['project', 'instance', 'profile'];
@@ -22,6 +23,8 @@ function rootWarningOf(view: View, { role, type, project }: AuthRole): string | 
   if (!CONFIGURING_TYPES.includes(type)) return undefined;
   const start = `The role ${role} in project ${quote(project)} is as good as root on the server`;
   if (type === 'project' && role !== 'operator') return `${start}, because it can lift the project's restrictions. Grant operator instead`;
-  if (isRestrictedProject(findProject(view, project)?.config ?? {})) return undefined;
+  const config = findProject(view, project)?.config ?? {};
+  const ways = waysToRoot(config).map((key) => `${key}=allow`);
+  if (isRestrictedProject(config)) return ways.length === 0 ? undefined : `${start}, because the project has ${ways.join(' and ')}`;
   return `${start}, because the project is not restricted. To restrict it, run: ${shellCommand('incus', 'project', 'set', project, 'restricted=true')}`;
 }

@@ -26,7 +26,7 @@ export interface AuthGroupRecord {
 /** Tables that groups are read from: a change of any of them may change what somebody may do. */
 export const AUTH_GROUP_TABLES: ReadonlySet<string> = new Set([
   ...['auth_groups', 'auth_groups_members', 'auth_groups_roles', 'auth_tokens', 'certificates', 'projects', 'instances', 'images'],
-  ...['networks', 'networks_acls', 'networks_zones', 'profiles', 'storage_pools', 'storage_volumes'],
+  ...['networks', 'networks_acls', 'networks_zones', 'profiles', 'storage_pools', 'storage_volumes', 'auth_colleagues_clients'],
 ]);
 
 interface GroupRow {

@@ -12,7 +12,7 @@ export const LINKS_MAX = 20;
 export interface AuthLoginRecord extends Holder {
   readonly id: number;
   readonly uuid: string;
-  readonly method: 'link' | 'passkey';
+  readonly method: 'link' | 'passkey' | 'recovery-code';
   /** It ends when this passkey is deleted. */
   readonly passkeyId: number | null;
   /** The login that created its link. It ends with that one. */
@@ -76,6 +76,9 @@ export function insertAuthLogin(tx: Tx, login: Omit<AuthLoginRecord, 'id'>): voi
   );
   for (const { id } of all.filter((row) => !lineage.includes(row.id)).slice(LOGINS_MAX - lineage.length)) deleteAuthLogin(tx, id);
 }
+
+export const setAuthLoginExpiry = (tx: Tx, id: number, expiresAt: string): void =>
+  void tx.run('UPDATE auth_logins SET expires_at = ? WHERE id = ?', expiresAt, id);
 
 /** Also deletes its links, and the logins that came from them. */
 export function deleteAuthLogin(tx: Tx, id: number): void {

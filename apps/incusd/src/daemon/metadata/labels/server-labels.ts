@@ -63,6 +63,7 @@ export const SERVER_LABELS: Labels = {
   'core.https_floating_address': 'Floating HTTPS address',
   'core.https_trusted_proxy': 'Trusted proxies',
   'core.login_expiry': 'Lifetime of logins',
+  'core.login_idle_expiry': 'Lifetime of unused logins of colleagues',
   'core.metrics_address': 'Metrics address',
   'core.metrics_authentication': 'Metrics need a login',
   'core.proxy_http': 'HTTP proxy',

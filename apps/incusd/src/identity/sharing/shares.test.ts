@@ -1,0 +1,202 @@
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import type { AuthLogin, AuthLoginLink } from '@incus/api/access/auth-login.js';
+import type { AuthClientToken, AuthRecoveryCodes, SharePlan, SharesPost } from '@incus/api/access/sharing.js';
+import type { Project } from '@incus/api/projects/project.js';
+import { listWorkflows } from '@incus/db/repositories/workflows/workflows.repository.js';
+import { type Answer, DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
+import { LoginBrowser } from '../../../../../test/fixtures/login-browser.js';
+import { until } from '../../../../../test/fixtures/until.js';
+import { ShareWorkflow } from './share-workflow.js';
+
+jest.setTimeout(60_000);
+
+const SHARES = '/1.0/x-shares';
+const CODES = '/1.0/x-auth/recovery-codes';
+const TOKENS = '/1.0/x-auth/client-tokens';
+const DAY_MS = 86_400_000;
+const EMPTY = { source: { type: 'none' } };
+
+let slice: DaemonSlice;
+let address: string;
+
+beforeAll(async () => {
+  slice = await DaemonSlice.start();
+  await slice.addPool();
+});
+afterAll(() => slice.dispose());
+
+const done = async (answer: Promise<Answer>): Promise<void> => expect(await slice.outcome(await answer)).toBe('');
+const share = (project: string, name: string, config = {}): Promise<void> => done(slice.ask('POST', SHARES, { project, name, config }));
+const plan = (post: Partial<SharesPost>): Promise<Answer> => slice.ask('POST', `${SHARES}/x-plan`, post);
+const configOf = async (project: string): Promise<object> => (await slice.ok<Project>('GET', `/1.0/projects/${project}`)).config;
+const statusOf = async (url: string): Promise<number> => (await slice.ask('GET', url)).status;
+
+async function logIn(name: string, expiry = ''): Promise<LoginBrowser> {
+  const { token } = await slice.ok<AuthLoginLink>('POST', '/1.0/x-auth/login-links', { identity: `user/${name}`, expiry });
+  const browser = new LoginBrowser(address);
+  expect((await browser.logIn({ token })).error).toBe('');
+  return browser;
+}
+
+const redeem = (client: TlsClient, { token }: AuthClientToken): Promise<Answer> =>
+  slice.askTls(client, 'POST', '/1.0/certificates', { type: 'client', trust_token: token });
+
+async function leftMs(name: string): Promise<number> {
+  const logins = await slice.ok<AuthLogin[]>('GET', '/1.0/x-auth/logins');
+  return Date.parse(logins.find(({ identity }) => identity === `user/${name}`)?.expires_at ?? '') - Date.now();
+}
+
+test('without core.https_address the error names the command that sets it', async () => {
+  expect((await plan({ project: 'team', name: 'ann' })).error).toContain('incus config set core.https_address=:8443');
+  address = await slice.listen();
+});
+
+test('a new project is restricted and usable, and a second run changes only what is asked', async () => {
+  const post = { project: 'team', name: 'ann', config: { 'limits.memory': '2GiB', 'limits.cpu': '4' } };
+  expect((await plan(post)).metadata).toMatchObject({ is_new: true, changes: expect.arrayContaining(['Create project "team"']) });
+  expect(await statusOf('/1.0/projects/team')).toBe(404);
+  await done(slice.ask('POST', SHARES, post));
+  expect(await configOf('team')).toMatchObject({
+    ...post.config,
+    restricted: 'true',
+    'restricted.snapshots': 'allow',
+    'limits.instances': '8',
+  });
+
+  const ann = await logIn('ann');
+  const { id } = await ann.ok<{ id: string }>('POST', '/1.0/instances?project=team', { name: 'web', ...EMPTY });
+  expect(await ann.ok('GET', `/1.0/operations/${id}/wait?project=team`)).toMatchObject({ err: '' });
+  const privileged = { name: 'root', config: { 'security.privileged': 'true' }, ...EMPTY };
+  expect((await ann.ask('POST', '/1.0/instances?project=team', privileged)).error).toContain('Privileged containers are forbidden');
+  expect((await ann.ask('PATCH', '/1.0/projects/team', { config: { restricted: 'false' } })).status).toBe(403);
+
+  expect((await plan({ project: 'team', name: 'ann' })).metadata).toMatchObject({ is_new: false, changes: [] });
+  const raised = { ...post, config: { 'limits.memory': '4GiB' } };
+  expect(((await plan(raised)).metadata as SharePlan).changes).toEqual(['Set the quotas limits.memory=4GiB']);
+});
+
+test('a project that breaks the restrictions is refused with each object, and stays as it was', async () => {
+  await slice.ok('POST', '/1.0/projects', { name: 'old' });
+  const devices = { root: { type: 'disk', path: '/', pool: 'pool' } };
+  await done(slice.ask('POST', '/1.0/instances?project=old', { name: 'a', devices, config: { 'security.privileged': 'true' }, ...EMPTY }));
+  await slice.ok('POST', '/1.0/profiles?project=old', { name: 'nested', config: { 'security.nesting': 'true' } });
+  const before = await configOf('old');
+  expect((await slice.ask('POST', SHARES, { project: 'old', name: 'bob' })).error).toMatch(/profile "nested".*\n- .*container "a"/);
+  expect([await configOf('old'), await statusOf('/1.0/x-auth/groups/bob')]).toEqual([before, 404]);
+
+  await slice.ok('DELETE', '/1.0/profiles/nested?project=old');
+  await slice.ask('PATCH', '/1.0/instances/a?project=old', { config: { 'security.privileged': 'false' } });
+  await share('old', 'bob');
+  expect(await configOf('old')).toEqual({ ...before, restricted: 'true', 'restricted.backups': 'allow', 'restricted.snapshots': 'allow' });
+});
+
+test('bad input, and every share that would give root, is refused with the reason', async () => {
+  await slice.ok('POST', '/1.0/x-auth/groups', { name: 'staff', members: ['user/boss'], roles: [{ role: 'admin', type: 'server' }] });
+  for (const [post, reason] of [
+    [{ project: 'default' }, 'cannot be shared'],
+    [{ name: 'a b' }, 'Invalid user name'],
+    [{ name: 'staff' }, 'is not for user/staff alone'],
+    [{ name: 'boss' }, 'as good as root'],
+    [{ pool: 'none' }, 'Storage pool "none" not found'],
+    [{ network: 'none' }, 'no managed network "none"'],
+    [{ config: { restricted: 'false' } }, 'always restricted'],
+    [{ config: { 'restricted.containers.privilege': 'allow' } }, 'could become root'],
+    [{ config: { 'restricted.devices.disk': 'allow' } }, 'could become root'],
+    [{ config: { 'limits.memory': 'much' } }, 'limits.memory'],
+    [{ config: { 'restricted.backups.repositories': 'none' } }, 'Backup repository "none" not found'],
+  ] as const)
+    expect((await plan({ project: 'new', name: 'eve', ...post })).error).toContain(reason);
+});
+
+test('an administrator who opens a way to root in a shared project is warned', async () => {
+  await share('open', 'hal');
+  const warningOf = async (config: object): Promise<string> =>
+    decodeURIComponent(String((await slice.ask('PATCH', '/1.0/projects/open', { config })).headers['x-incus-warning'] ?? ''));
+  expect(await warningOf({ 'restricted.containers.nesting': 'allow' })).toBe('');
+  expect(await warningOf({ 'restricted.containers.privilege': 'allow' })).toMatch(/can now become root.*"hal"/);
+});
+
+test("only a colleague's login is renewed by its use, unless it has an expiry of its own", async () => {
+  await share('team', 'cy');
+  await share('team', 'guest');
+  await slice.ok('POST', '/1.0/x-auth/groups', { name: 'plain', members: ['user/plain'] });
+  const [cy, guest, plain] = [await logIn('cy'), await logIn('guest', '2H'), await logIn('plain')];
+  expect(await leftMs('cy')).toBeGreaterThan(29 * DAY_MS);
+  const soon = new Date(Date.now() + 600_000).toISOString();
+  await slice.store.transaction(async (tx) => void tx.run('UPDATE auth_logins SET expires_at = ?', soon));
+  for (const browser of [guest, plain]) {
+    expect((await browser.ask('GET', '/1.0')).headers['set-cookie']).toBeUndefined();
+    for (const url of [CODES, TOKENS]) expect((await browser.ask('POST', url, {})).status).toBe(403);
+  }
+  expect((await cy.ask('GET', '/1.0')).headers['set-cookie']).toEqual([expect.stringContaining(`${cy.cookie}; Path=/; Max-Age=34560000`)]);
+  await until(async () => (await leftMs('cy')) > 29 * DAY_MS, 5000, 'the renewal');
+  expect(Math.max(await leftMs('guest'), await leftMs('plain'))).toBeLessThanOrEqual(600_000);
+});
+
+test('a recovery code works once, is stored as a hash, and ends when it is replaced', async () => {
+  const ann = await logIn('ann');
+  const [first = '', second = ''] = (await ann.ok<AuthRecoveryCodes>('POST', CODES, {})).codes;
+  expect(JSON.stringify(slice.store.readNow((view) => view.all('SELECT * FROM auth_recovery_codes')))).not.toContain(
+    first.replaceAll('-', ''),
+  );
+  const again = new LoginBrowser(address);
+  expect((await again.logIn({ recovery_code: first.toUpperCase() })).error).toBe('');
+  expect(await again.ok('GET', CODES)).toEqual({ available: true, unused: 7 });
+  expect((await new LoginBrowser(address).logIn({ recovery_code: first })).status).toBe(401);
+  await again.ok('POST', CODES, {});
+  expect((await new LoginBrowser(address).logIn({ recovery_code: second })).status).toBe(401);
+});
+
+test('a client has the roles of its colleague, and every way in ends with the last role', async () => {
+  await share('one', 'dee');
+  await share('two', 'dee');
+  const [dee, laptop, late] = [await logIn('dee'), await slice.client('laptop'), await slice.client('late')];
+  expect((await dee.ask('POST', TOKENS, { identity: 'user/ann' })).status).toBe(403);
+  expect((await redeem(laptop, await dee.ok('POST', TOKENS, {}))).error).toBe('');
+  const reach = async (project: string): Promise<number> => {
+    // The server closes the connections of a client that loses a role.
+    const { status } = await slice.askTls(laptop, 'GET', `/1.0/projects/${project}`, undefined, { connection: 'close' });
+    return status;
+  };
+  expect([await reach('one'), await reach('two'), await reach('team')]).toEqual([200, 200, 403]);
+  const [code = ''] = ((await slice.askTls(laptop, 'POST', CODES, {}, { connection: 'close' })).metadata as AuthRecoveryCodes).codes;
+  const unused = await dee.ok<AuthClientToken>('POST', TOKENS, {});
+  expect(await slice.ok('GET', `${SHARES}?project=one`)).toEqual([{ name: 'dee', clients: 1, recovery_codes: 8 }]);
+
+  expect((await slice.ask('DELETE', `${SHARES}/dee?project=one`)).headers['x-incus-warning']).toBeDefined();
+  expect([await reach('one'), await reach('two')]).toEqual([403, 200]);
+  await slice.ok('DELETE', `${SHARES}/dee?project=two`);
+  expect(await statusOf(`/1.0/certificates/${laptop.certificate.fingerprint}`)).toBe(404);
+
+  await share('two', 'dee');
+  expect([await dee.status(), await reach('two'), (await redeem(late, unused)).status]).toEqual([401, 403, 403]);
+  expect((await new LoginBrowser(address).logIn({ recovery_code: code })).status).toBe(401);
+});
+
+test('a failed step undoes the others', async () => {
+  const role = slice.get(ShareWorkflow).kind.steps.at(-1)!;
+  jest.spyOn(role, 'do').mockRejectedValueOnce(new Error('The disk is full'));
+  await slice.ok('POST', '/1.0/projects', { name: 'kept' });
+  const before = [await configOf('kept'), await slice.ok('GET', '/1.0/profiles/default?project=kept')];
+  const error = await slice.outcome(await slice.ask('POST', SHARES, { project: 'kept', name: 'flo' }));
+  expect(error).toBe('The disk is full\nThe changes were undone');
+  expect([await configOf('kept'), await slice.ok('GET', '/1.0/profiles/default?project=kept')]).toEqual(before);
+});
+
+test.each([
+  ['project', 404],
+  ['profile', 404],
+  ['role', 200],
+])('after a crash behind the step %s, the project and the group answer %d', async (name, status) => {
+  const step = slice.get(ShareWorkflow).kind.steps.find((one) => one.name === name)!;
+  const work = step.do!.bind(step);
+  const reached = new Promise((resolve, reject) => {
+    step.do = (workflow, post) => new Promise<never>(() => void work(workflow, post).then(resolve, reject));
+  });
+  expect((await slice.ask('POST', SHARES, { project: 'crash', name: 'gil' })).error).toBe('');
+  await reached;
+  await slice.crash();
+  slice = await DaemonSlice.start(slice.dir);
+  await until(() => slice.store.readNow(listWorkflows).length === 0, 30_000, 'the recovery');
+  expect([await statusOf('/1.0/projects/crash'), await statusOf('/1.0/x-auth/groups/gil')]).toEqual([status, status]);
+});

@@ -1,0 +1,34 @@
+import { isRestrictedProject, listed } from '@incus/api/projects/project-restrictions.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { listAuthGroups } from '@incus/db/repositories/access/auth-groups.repository.js';
+import type { View } from '@incus/db/store/store.js';
+
+/** With `allow`, each of these lets an instance reach the host as root. */
+const WAYS_TO_ROOT: readonly string[] = [
+  'restricted.containers.privilege',
+  'restricted.containers.lowlevel',
+  'restricted.virtual-machines.lowlevel',
+  'restricted.devices.pci',
+  'restricted.devices.unix-block',
+  'restricted.devices.unix-char',
+];
+
+/** The keys of a restricted project with which its operator can still become root. */
+export function waysToRoot(config: ConfigMap): string[] {
+  const paths = listed(config, 'restricted.devices.disk.paths');
+  const hasAllPaths = paths.length === 0 || paths.includes('/');
+  return [...WAYS_TO_ROOT, ...(hasAllPaths ? ['restricted.devices.disk'] : [])].filter((key) => config[key] === 'allow');
+}
+
+const confines = (config: ConfigMap): boolean => isRestrictedProject(config) && waysToRoot(config).length === 0;
+
+/** For a change of a project that makes its operators as good as root. */
+export function openedProjectWarning(view: View, project: string, before: ConfigMap, after: ConfigMap): string | undefined {
+  if (!confines(before) || confines(after)) return undefined;
+  const groups = listAuthGroups(view)
+    .filter(({ roles }) => roles.some(({ role, type, name }) => role === 'operator' && type === 'project' && name === project))
+    .map(({ name }) => quote(name));
+  if (groups.length === 0) return undefined;
+  return `The operators of project ${quote(project)} can now become root on the server. They are in the groups ${groups.join(', ')}`;
+}
