@@ -50,6 +50,24 @@ test('an address that a guest has given itself is reachable from the other membe
   mesh.inGuest('c2', `ip addr del ${free}/24 dev eth0`);
 });
 
+test.each([
+  ['ipv4', '10.77.0.5', '/24', 'ping'],
+  ['ipv6', 'fd42:77::5', '/64', 'ping6'],
+])('a further %s address that moves is found, although the host has learned its former owner', async (_family, address, prefix, ping) => {
+  const [ofLocal, ofRemote] = ['c1', 'c2'].map((name) => pair.ok('config', 'get', name, 'volatile.eth0.hwaddr'));
+  const entry = (): string => mesh.onHost('m1', `ip neigh show ${address} dev net0`).stdout;
+  mesh.inGuest('c1', `ip addr add ${address}${prefix} dev eth0`);
+  await until(() => mesh.onHost('m1', `busybox ${ping} -c1 -W1 ${address}`).status === 0, 20_000, 'the host to reach the address');
+  expect(entry()).toContain(ofLocal);
+  // As after half a minute without traffic.
+  expect(mesh.onHost('m1', `ip neigh replace ${address} lladdr ${ofLocal} dev net0 nud stale`).status).toBe(0);
+  mesh.inGuest('c1', `ip addr del ${address}${prefix} dev eth0`);
+  mesh.inGuest('c2', `ip addr add ${address}${prefix} dev eth0`);
+  await mesh.untilWorks('c1', `${ping} -c1 -W1 ${address}`);
+  expect(mesh.inGuest('c1', `ip neigh show ${address}`).stdout).toContain(ofRemote);
+  mesh.inGuest('c2', `ip addr del ${address}${prefix} dev eth0`);
+});
+
 test('an instance keeps its address through a move and a rename, and its old name goes', async () => {
   await mesh.launch('c3', 'm1');
   const address = mesh.addressOf('c3');

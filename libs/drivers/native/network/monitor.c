@@ -14,9 +14,13 @@
  *   address                     an IPv4 address was added or removed
  *   carrier NAME                an interface is up, and has no carrier
  *   bridge NAME                 a bridge was created
+ *   neighbour NAME ADDRESS MAC  a learned entry of ARP or NDP on an interface is no longer confirmed
+ *   neighbour                   the kernel has dropped such events
  */
 #define _GNU_SOURCE
+#include <arpa/inet.h>
 #include <errno.h>
+#include <linux/neighbour.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netlink.h>
@@ -31,7 +35,7 @@
 
 #include "sidecar.h"
 
-enum { WAY_INPUT, WAY_LINKS, WAY_FIREWALL, WAY_COUNT };
+enum { WAY_INPUT, WAY_LINKS, WAY_FIREWALL, WAY_NEIGHBOURS, WAY_COUNT };
 /* A transaction sends one message for each rule and element. Memory is used only while they wait. */
 enum { QUEUE_BYTES = 8 * 1024 * 1024 };
 
@@ -133,14 +137,36 @@ static void hear_link(const struct nlmsghdr *message)
 		say("carrier", name);
 }
 
-static void receive(int fd, void (*hear)(const struct nlmsghdr *message))
+static void hear_neighbour(const struct nlmsghdr *message)
+{
+	const struct ndmsg *entry = NLMSG_DATA(message);
+	const struct rtattr *address, *hwaddr;
+	const unsigned char *mac;
+	char name[IF_NAMESIZE], text[INET6_ADDRSTRLEN], line[128];
+
+	/* Entries of the family AF_BRIDGE are about forwarding. */
+	if (message->nlmsg_type != RTM_NEWNEIGH || (entry->ndm_family != AF_INET && entry->ndm_family != AF_INET6) ||
+	    (entry->ndm_state & (NUD_STALE | NUD_DELAY | NUD_PROBE)) == 0)
+		return;
+	address = attribute_of(message, sizeof(*entry), NDA_DST);
+	hwaddr = attribute_of(message, sizeof(*entry), NDA_LLADDR);
+	if (address == NULL || hwaddr == NULL || RTA_PAYLOAD(hwaddr) != 6 || if_indextoname((unsigned)entry->ndm_ifindex, name) == NULL ||
+	    inet_ntop(entry->ndm_family, RTA_DATA(address), text, sizeof(text)) == NULL)
+		return;
+	mac = RTA_DATA(hwaddr);
+	snprintf(line, sizeof(line), "%s %s %02x:%02x:%02x:%02x:%02x:%02x", name, text, mac[0], mac[1], mac[2], mac[3], mac[4], mac[5]);
+	say("neighbour", line);
+}
+
+/* `loss` is the word that reports dropped events. */
+static void receive(int fd, void (*hear)(const struct nlmsghdr *message), const char *loss)
 {
 	static _Alignas(struct nlmsghdr) char buffer[64 * 1024];
 	ssize_t got;
 
 	while ((got = recv(fd, buffer, sizeof(buffer), MSG_DONTWAIT)) > 0 || (got < 0 && errno == ENOBUFS)) {
 		if (got < 0)
-			say("lost", NULL);
+			say(loss, NULL);
 		for (const struct nlmsghdr *message = (const void *)buffer; got > 0 && NLMSG_OK(message, got); message = NLMSG_NEXT(message, got))
 			hear(message);
 	}
@@ -174,6 +200,8 @@ int command_monitor(int argc, char **argv)
 		[WAY_INPUT] = { .fd = STDIN_FILENO, .events = POLLIN },
 		[WAY_LINKS] = { .fd = subscribe(NETLINK_ROUTE, RTMGRP_LINK | RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR), .events = POLLIN },
 		[WAY_FIREWALL] = { .fd = subscribe(NETLINK_NETFILTER, 1U << (NFNLGRP_NFTABLES - 1)), .events = POLLIN },
+		/* A socket of its own, so that a flood of these loses no other event. */
+		[WAY_NEIGHBOURS] = { .fd = subscribe(NETLINK_ROUTE, RTMGRP_NEIGH), .events = POLLIN },
 	};
 
 	say("ready", NULL);
@@ -184,9 +212,11 @@ int command_monitor(int argc, char **argv)
 			continue;
 		}
 		if (ways[WAY_LINKS].revents != 0)
-			receive(ways[WAY_LINKS].fd, hear_link);
+			receive(ways[WAY_LINKS].fd, hear_link, "lost");
 		if (ways[WAY_FIREWALL].revents != 0)
-			receive(ways[WAY_FIREWALL].fd, hear_firewall);
+			receive(ways[WAY_FIREWALL].fd, hear_firewall, "lost");
+		if (ways[WAY_NEIGHBOURS].revents != 0)
+			receive(ways[WAY_NEIGHBOURS].fd, hear_neighbour, "neighbour");
 		/* The daemon writes nothing, so this is its end. */
 		if (ways[WAY_INPUT].revents != 0)
 			break;

@@ -1,3 +1,4 @@
+import type { Neighbour } from '../host/helpers/host-monitor.js';
 import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import type { NetworkForwardPort } from '@incus/api/networks/network-forward.js';
 import type { NetworkLoadBalancerState } from '@incus/api/networks/network-load-balancer.js';
@@ -163,6 +164,11 @@ export interface NetworkDriver {
   followPorts?(network: number, hwaddrs?: readonly string[]): Promise<void>;
   /** With `portsInDatabase`: call before a stored NIC is used. DHCP serves it afterwards. @throws Fault if it cannot get its addresses */
   claimPort?(network: number, instance: number, nic: NicReservation): Promise<void>;
+
+  /** Whether the host's unconfirmed entry would hide the new owner of its address. It does no I/O. */
+  mayMislead?(entry: Neighbour): boolean;
+  /** Deletes such entries. @param links Default: all. */
+  dropMisleading?(links?: ReadonlySet<string>): Promise<void>;
 
   /** Keeps the filters that protect other members for the networks that are not up here. Each call names all of them. It never rejects. */
   guardUnavailable?(networks: readonly NetworkSpec[]): Promise<void>;

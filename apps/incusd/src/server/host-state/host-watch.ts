@@ -63,7 +63,7 @@ export class HostWatch {
 
   async stop(): Promise<void> {
     void this.upgrades.stop();
-    await Promise.all([this.repairs.stop(), this.retries.stop(), this.monitor.stop()]);
+    await Promise.all([this.repairs.stop(), this.retries.stop(), this.monitor.stop(), this.networks.neighbours.stop()]);
   }
 
   /** Changes before the subscription have no event, so everything is compared after it. */
@@ -71,11 +71,13 @@ export class HostWatch {
     const monitor = await openHostMonitor(this.settings.paths.sidecar, NFT_TABLE, (event) => this.hear(event));
     this.firewalls.rulesChanged();
     this.hear({ kind: 'address' });
+    this.networks.neighbours.suspect();
     this.suspect(...HOST_PARTS);
     return monitor;
   }
 
   private hear(event: HostEvent): void {
+    if (event.kind === 'neighbour') return this.networks.neighbours.suspect(event.entry);
     if (event.kind === 'foreign' || event.kind === 'lost') this.firewalls.rulesChanged();
     if (event.kind === 'address' || event.kind === 'lost') egressGatewayOf(this.settings.paths.run).repairSoon();
     if (event.kind === 'table') ownRules.doubtAll();

@@ -6,18 +6,25 @@ import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../../netw
 import { NetworkMaker } from '../../networks/reconcile/network-maker.js';
 import { NetworksReconciler } from '../../networks/reconcile/networks.reconciler.js';
 import { NetworksHere } from '../../networks/state/networks-here.js';
+import { Log } from '../../core/log.js';
+import { NeighbourSweeper } from './neighbour-sweeper.js';
 import { type Difference, repairable, uncompared } from './difference.js';
 import { objectName } from '../../core/access/object-name.js';
 
 /** Compares the bridges and helper processes of the networks that are up on this member with their configuration. */
 @Injectable()
 export class NetworkComparison {
+  readonly neighbours: NeighbourSweeper;
+
   constructor(
     @NetworkDriversOf private readonly drivers: NetworkDrivers,
     @Inject(NetworksReconciler) private readonly reconciler: NetworksReconciler,
     @Inject(NetworkMaker) private readonly maker: NetworkMaker,
     @Inject(NetworksHere) private readonly here: NetworksHere,
-  ) {}
+    @Log log: Log,
+  ) {
+    this.neighbours = new NeighbourSweeper(drivers, log);
+  }
 
   /** Whether an interface of the host belongs to a network. */
   has(name: string): boolean {

@@ -2,6 +2,13 @@ import { ESSENTIAL } from '../programs/process.js';
 import { launchAttached } from './launch.js';
 import type { AttachedRun } from './supervisor.js';
 
+/** An entry of ARP or NDP that the host has learned. */
+export interface Neighbour {
+  readonly link: string;
+  readonly address: string;
+  readonly hwaddr: string;
+}
+
 /** A reason to look at the host. It may be the daemon's own doing. */
 export type HostEvent =
   /** An interface was deleted, is down, or lost an address. */
@@ -14,10 +21,17 @@ export type HostEvent =
   | { readonly kind: 'rules'; readonly names: readonly string[] }
   /** An IPv4 address was added or removed. */
   | { readonly kind: 'address' }
+  /** An entry is no longer confirmed. Undefined: the kernel has dropped such events. */
+  | { readonly kind: 'neighbour'; readonly entry: Neighbour | undefined }
   /** The rules of a different table have changed. */
   | { readonly kind: 'foreign' }
   /** `table`: the table was deleted. `lost`: the kernel has dropped events. */
   | { readonly kind: 'table' | 'lost' };
+
+function neighbourOf(text: string): Neighbour | undefined {
+  const [link = '', address = '', hwaddr] = text.split(' ');
+  return hwaddr === undefined ? undefined : { link, address, hwaddr };
+}
 
 /** Turns the lines of `incus-sidecar monitor` into events. What a transaction deletes and creates again is not reported. */
 function monitorLines(hear: (event: HostEvent) => void): (line: string) => void {
@@ -29,6 +43,7 @@ function monitorLines(hear: (event: HostEvent) => void): (line: string) => void 
     else if (kind === 'add') removed.delete(name);
     else if (kind === 'link' || kind === 'carrier' || kind === 'bridge') hear({ kind, name });
     else if (kind === 'table' || kind === 'lost' || kind === 'foreign' || kind === 'address') hear({ kind });
+    else if (kind === 'neighbour') hear({ kind, entry: neighbourOf(name) });
     else if (kind === 'commit' && removed.size > 0) {
       hear({ kind: 'rules', names: [...removed] });
       removed.clear();

@@ -15,6 +15,8 @@ import { hostNameOf } from '../links/host-names.js';
 import { interfaceState } from '../links/interface-state.js';
 import { exists } from '../links/link-files.js';
 import { writeFile } from '../../host/lanes/files.js';
+import type { Neighbour } from '../../host/helpers/host-monitor.js';
+import { dropUnconfirmed, isFurtherAddress } from './further-addresses.js';
 import { MeshDnsmasq } from './mesh-dnsmasq.js';
 import { MeshEncryption } from './mesh-encryption.js';
 import { changePortEntries, convergeEntries, entryFaults } from './mesh-entries.js';
@@ -149,6 +151,19 @@ export class MeshDriver implements NetworkDriver {
     await applied?.dnsmasq
       .forgetClient(port)
       .catch((error: unknown) => this.options.warn?.(`Could not end the DHCPv6 lease of "${port.name}": ${messageOf(error)}`));
+  }
+
+  mayMislead(entry: Neighbour): boolean {
+    const applied = this.applied.get(entry.link);
+    return applied?.plan.tunnel !== undefined && isFurtherAddress(applied.plan, applied.ports, entry);
+  }
+
+  async dropMisleading(bridges?: ReadonlySet<string>): Promise<void> {
+    for (const bridge of bridges ?? [...this.applied.keys()])
+      await this.host.locked(bridge, async () => {
+        const applied = this.applied.get(bridge);
+        if (applied?.plan.tunnel !== undefined) await dropUnconfirmed(applied.plan, applied.ports);
+      });
   }
 
   guardUnavailable(networks: readonly NetworkSpec[]): Promise<void> {
