@@ -49,7 +49,17 @@ test('a volume stays on its member when its pool changes, and keeps its ID and s
   ok('storage volume snapshot create local single s');
   ok('storage volume move local/single other/single');
   expect(refused('storage volume move other/single other/single --target m1')).toContain('use --destination-target');
-  expect(refused('storage volume delete other single --target m1')).toContain('is on member "m2"');
+  for (const request of ['delete other single', 'snapshot create other single', 'snapshot delete other single s'])
+    expect(refused(`storage volume ${request} --target m1`)).toContain('is on member "m2"');
+  for (const [method, below] of [
+    ['POST', 'backups?'],
+    ['GET', 'files?path=/&'],
+    ['GET', 'state?'],
+  ])
+    expect(refused(`query -X ${method} /1.0/storage-pools/other/volumes/custom/single/${below}target=m1`)).toContain('is on member "m2"');
+  ok('storage volume snapshot restore other single s --target m1');
+  ok('storage volume set other single user.note=kept --target m1');
+  expect(ok('storage volume get other single user.note --target m1')).toBe('kept');
   expect(listed('other')).toEqual(['single,m2', 'single/s,m2']);
   ok('storage volume move other/single local/moved --destination-target m1');
   expect([idOf('moved'), listed('local')]).toEqual([id, ['moved,m1', 'moved/s,m1', 'twin,m1']]);

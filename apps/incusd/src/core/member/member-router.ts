@@ -11,7 +11,7 @@ import { requireMemberAllowed } from '@incus/db/repositories/admission/project-r
 import { findNode, findNodeById, type NodeRecord, nodesNow, ownerOfInstance } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { effectiveProject, findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { findRemoteVolume, sharedDriverOf, type RemoteVolume } from '@incus/db/repositories/storage/remote-volumes.js';
-import { membersOfVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
+import { membersOfVolume, type VolumeKey } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { isWitness, witnessHoldsNo } from '@incus/db/repositories/cluster/witnesses.js';
@@ -25,6 +25,7 @@ import { checkTarget } from './member-targets.js';
 import type { ThisMember } from './this-member.js';
 import { arrivalOf, isReading, onceSecure, unanswered } from './unanswered.js';
 import { takeFromOffline } from './volume-holders.js';
+import { isElsewhere, requireOnMember } from './volume-member.js';
 import { objectsOfServer, serverForWitness } from './witness-routing.js';
 import { holderOfBucketBackup } from '@incus/db/repositories/storage/exports.repository.js';
 import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
@@ -79,7 +80,12 @@ function remoteVolumeOf(view: View, project: string, pool: string, [, type, name
   });
 }
 
-/** Whether a path below an instance names its configuration, snapshots or backups, which any member can show. */
+/** Snapshots are where their volume is, and some addresses name them together. */
+function customVolumeKey(view: View, project: string, pool: string, name: string): VolumeKey {
+  return { pool, project: effectiveProject(view, project, 'storage.volumes'), type: 'custom', name: splitSnapshotName(name).parent };
+}
+
+/** Whether a path below an instance or a volume names its configuration, snapshots or backups, which any member can show. */
 const isInDatabase = (path: readonly string[]): boolean =>
   path.length === 0 || (path.length <= 2 && (path[0] === 'snapshots' || path[0] === 'backups'));
 
@@ -150,7 +156,7 @@ export class MemberRouter {
       if (method === 'POST' && name === undefined && DEFINED_ANYWHERE.has(collection)) return undefined;
       const found = findNode(view, target);
       if (found === undefined || found.state === 'pending') throw notFound('Cluster member not found', coded('missing cluster member'));
-      return found;
+      return isVolume && rest[1] === 'custom' ? this.targetOfVolume(view, method, caller.project, name ?? '', rest, found) : found;
     });
     const objects = objectsOfServer(method, collection, name);
     if (objects !== undefined && node !== undefined && isWitness(node)) throw witnessHoldsNo(node.name, objects);
@@ -247,8 +253,7 @@ export class MemberRouter {
     const needsMachine = more[0] === 'nbd' || more[0] === 'bitmaps';
     if (needsMachine && type === 'virtual-machine') return ownerOfInstance(view, project, name);
     if (type !== 'custom') return undefined;
-    // Snapshots are where their volume is; some addresses name them together.
-    const key = { pool, project: effectiveProject(view, project, 'storage.volumes'), type, name: splitSnapshotName(name).parent } as const;
+    const key = customVolumeKey(view, project, pool, name);
     const [owner, ...others] = membersOfVolume(view, key);
     if (others.length > 0)
       throw conflict('Storage volume found on more than one cluster member. Please target a specific member', coded('on-several-members'));
@@ -256,6 +261,27 @@ export class MemberRouter {
     const user = needsMachine && owner === undefined ? attachmentsOf(view, key).find(isOfRunning) : undefined;
     if (user !== undefined) return findNodeById(view, user.instance.nodeId);
     return owner === undefined || (method === 'GET' && more.length === 0) ? undefined : findNodeById(view, owner);
+  }
+
+  /** @throws Fault `not-found` if the request needs the files of a custom volume, and the target does not have them */
+  private targetOfVolume(
+    view: View,
+    method: string,
+    project: string,
+    pool: string,
+    path: readonly string[],
+    target: NodeRecord,
+  ): NodeRecord | undefined {
+    const [, , name = '', ...more] = path;
+    const key = customVolumeKey(view, project, pool, name);
+    // The target of a move or its plan can be the destination.
+    const mayBeMove = method === 'POST' && (more.length === 0 || more[0] === 'x-plan');
+    if (mayBeMove || (method === 'GET' && isInDatabase(more))) return target;
+    // Released servers accept an edit with any target, and its owner has to apply it.
+    const isEdit = (method === 'PUT' || method === 'PATCH') && isInDatabase(more);
+    if (isEdit && isElsewhere(view, target.id, key)) return this.ownerOfVolume(view, method, project, pool, path);
+    requireOnMember(view, target.id, key);
+    return target;
   }
 
   private isServing(node: NodeRecord): boolean {

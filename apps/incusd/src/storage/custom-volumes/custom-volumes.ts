@@ -1,4 +1,4 @@
-import { conflict, invalid, notFound } from '@incus/base/fault.js';
+import { conflict, invalid } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { requireName, storageVolumeNameError } from '@incus/api/values/names.js';
@@ -31,15 +31,6 @@ export function findVolume(view: View, memberId: number, project: string, named:
   getStoragePool(view, memberId, named.pool);
   const key = { pool: named.pool, project: projectOfVolume(view, project, type), type, name: named.name };
   return findStorageVolume(view, { ...key, nodeId: memberId }) ?? getStorageVolume(view, key);
-}
-
-/** A request with a wrong `target` reaches a member that has the volume's row, but not its files. @throws Fault `not-found` */
-export function requireOnMember(view: View, memberId: number, volume: StorageVolumeRecord): void {
-  const { pool, project, type, name, location } = volume;
-  if (type !== 'custom' || findStorageVolume(view, { pool, project, type, name, nodeId: memberId }) !== undefined) return;
-  throw notFound(
-    `Storage volume ${quote(name)} is on member ${quote(location)}. --target names the member that has it. To move it to a different one, use --destination-target`,
-  );
 }
 
 /** @throws Fault `conflict` */

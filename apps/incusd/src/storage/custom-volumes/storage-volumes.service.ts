@@ -33,8 +33,9 @@ import { sees, seesInherited, seesPath } from '../../core/access/rights.js';
 import { clock } from '../../core/clock.js';
 import type { Slices } from '../../core/http/streamed-list.js';
 import { inTurns, SLICE } from '../../core/sliced-read.js';
+import { requireOnMember } from '../../core/member/volume-member.js';
 import { StoreOf } from '../../core/store.port.js';
-import { checkFree, findVolume, requestedContent, requireOnMember, volumeEvent } from './custom-volumes.js';
+import { checkFree, findVolume, requestedContent, volumeEvent } from './custom-volumes.js';
 import { DaemonVolumes } from './daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { type NamedVolume, projectOfVolume, refOf, volumeType } from '../core/volume-names.js';
@@ -153,6 +154,7 @@ export class StorageVolumesService {
     const type = volumeType(named.type);
     const { driver, spec } = this.mounts.usable(named.pool);
     const volume = await this.removable(caller, named);
+    // Workflows and the clean-up of drills call this without passing the member router.
     this.store.readNow((view) => requireOnMember(view, this.mounts.memberId(view), volume));
     const unused = (view: View): StorageVolumeRecord => this.unused(view, volume);
     const rows = async (tx: Tx): Promise<void> => {

@@ -16,8 +16,9 @@ import type { Store, View, Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../core/access/caller.js';
 import { demandInProject } from '../../core/access/authorizer.js';
 import { demandVolumeFiles } from '../../core/access/referenced-objects.js';
+import { requireOnMember } from '../../core/member/volume-member.js';
 import { StoreOf } from '../../core/store.port.js';
-import { checkFree, findVolume, requireOnMember } from '../custom-volumes/custom-volumes.js';
+import { checkFree, findVolume } from '../custom-volumes/custom-volumes.js';
 import { DaemonVolumes } from '../custom-volumes/daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { type NamedVolume, volumeType, type OwnVolume } from '../core/volume-names.js';
@@ -90,6 +91,7 @@ export class VolumeMovePlanner {
   private planIn(view: View, caller: Caller, named: NamedVolume, post: StorageVolumePost): VolumeMovePlan {
     const memberId = this.mounts.memberId(view);
     const from = findVolume(view, memberId, caller.project, named);
+    // The member router cannot check this: only the body says whether `target` is the source or the destination.
     requireOnMember(view, memberId, from);
     return this.planTo(view, caller, from, post);
   }
