@@ -135,6 +135,17 @@ ${more}volumes:
     expect(ok('apply', '-f', directory, '--dry-run')).toMatch(/^No changes/);
   });
 
+  test('the page of a service leads to its stack', async () => {
+    const before = admin.page.url();
+    await admin.go('/stacks/shop');
+    await admin.click('db');
+    await admin.sees('Service db of the stack shop');
+    await admin.inspect('stacks-service');
+    await admin.page.getByRole('link', { name: 'shop', exact: true }).click();
+    await admin.page.getByRole('heading', { level: 1, name: 'shop', exact: true }).waitFor();
+    await admin.page.goto(before);
+  });
+
   test('the page of a stack shows its health, and follows its output', async () => {
     await admin.click('shop');
     await admin.row('db').getByText('Healthy').waitFor();

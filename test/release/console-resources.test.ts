@@ -397,6 +397,85 @@ withBrowser('storage, networks, images, profiles and projects in the console', (
     await admin.inspect('pool');
   });
 
+  test('a volume moves to a different pool and then to a different member, with its snapshots', async () => {
+    const places = (pool: string): string => ok('storage', 'volume', 'list', pool, '--format=csv', '--columns=nL', 'type=custom');
+    ok('storage', 'create', 'new', 'dir');
+    ok('storage', 'volume', 'create', 'local', 'files', '--target=m2');
+    ok('storage', 'volume', 'snapshot', 'create', 'local', 'files', 'first');
+    await admin.go('/storage/local/volumes/files');
+    await admin.choose('More actions', 'Move');
+    await admin.select('Storage pool', 'new');
+    await admin.sees(/Move volume local\/files.*to new\/files/);
+    await admin.submit();
+    await admin.page.waitForURL(/\/storage\/new\/volumes\/files/);
+    expect(places('new')).toBe('files,m2\nfiles/first,m2');
+
+    await admin.choose('More actions', 'Move');
+    await admin.select('Member', 'm3');
+    await admin.sees(/on member "m3"/);
+    await admin.inspect('volume-move');
+    await admin.submit();
+    await admin.page.getByRole('link', { name: 'm3', exact: true }).waitFor();
+    expect(places('new')).toBe('files,m3\nfiles/first,m3');
+
+    ok('storage', 'volume', 'create', 'local', 'files', '--target=m3');
+    await admin.choose('More actions', 'Move');
+    await admin.select('Storage pool', 'local');
+    await admin.seesError('already exists');
+    await admin.select('Member', 'm1');
+    await admin.sees(/on member "m1"/);
+    await runEqualCommand();
+    await admin.click('Cancel');
+    expect(places('local')).toContain('files/first,m1');
+    await admin.go('/storage');
+    for (const member of ['m1', 'm3']) ok('storage', 'volume', 'delete', 'local', 'files', `--target=${member}`);
+    ok('storage', 'delete', 'new');
+  });
+
+  test('a new instance gets a lifetime and an egress list, and the lists show its deadline', async () => {
+    cluster.importImage('job');
+    await admin.go('/create-instance');
+    await admin.fill('Name', 'job');
+    await admin.select('Storage pool', 'local');
+    await admin.fill('Lifetime', 'soon');
+    await admin.page.getByLabel('Start it').uncheck();
+    await admin.click('Create');
+    await admin.seesError('Invalid duration');
+    await admin.fill('Lifetime', '150m');
+    await admin.select('At the deadline', 'stop');
+    await admin.fill('Allowed destinations', '*.debian.org, github.com:22');
+    await admin.sees('Stopped after 150m');
+    await admin.inspect('instance-create-sandbox');
+    await admin.click('Create');
+    await admin.sees('This instance will be stopped on');
+    expect(ok('config', 'get', 'job', 'egress.allow')).toBe('*.debian.org, github.com:22');
+    await admin.go(`/cluster/${read<{ location: string }>('/1.0/instances/job').location}/instances`);
+    await admin.row('job').getByText('in 2 hours').waitFor();
+    await admin.go('/instances');
+    await admin.row('job').getByText('in 2 hours').waitFor();
+    await admin.inspect('instances-deadlines');
+    ok('extend', 'job', '80h');
+    await admin.row('job').getByText('in 3 days').waitFor();
+    ok('delete', 'job');
+    ok('image', 'delete', 'job');
+    await admin.page.getByRole('columnheader', { name: 'Expires' }).waitFor({ state: 'detached' });
+  });
+
+  test.each([
+    ['user', 'Access', 'Access'],
+    ['firewall', 'ACLs', 'ACLs'],
+    ['HTTPS', 'Routes', 'Routes'],
+    ['email', 'Notifications', 'Protection'],
+  ])('the palette finds "%s" on the page %s', async (word, first, title) => {
+    await admin.page.keyboard.press('Control+k');
+    await admin.dialog.getByRole('menuitem').first().waitFor();
+    await admin.page.keyboard.type(word);
+    await admin.dialog.locator('[data-focused]').getByText(first, { exact: true }).waitFor();
+    await admin.photograph(`palette-${word}`);
+    await admin.page.keyboard.press('Enter');
+    await admin.page.getByRole('heading', { level: 1, name: title }).waitFor();
+  });
+
   test('a profile is created, configured, given a device, renamed and deleted', async () => {
     await admin.click('Profiles');
     await admin.click('Create profile');

@@ -9,7 +9,8 @@ import { useApi } from '../api/queries.js';
 import { type May, type Session, useMay, useProjectUrl, useSession } from '../api/session.js';
 import { entityOf } from '../text/entities.js';
 import { capitalised, typeName } from '../text/format.js';
-import { useNavigation } from './navigation.js';
+import { TOPICS } from '../text/topics.js';
+import { type Destination, useNavigation } from './navigation.js';
 import { usePoolNames } from '../api/volumes.js';
 
 export interface Found {
@@ -20,6 +21,10 @@ export interface Found {
   readonly project?: string | undefined;
   /** More text by which it is found. */
   readonly also?: string;
+  /** The everyday words for a page. */
+  readonly words?: string;
+  /** It is listed only after the user has typed something. */
+  readonly isTab?: boolean;
 }
 
 interface Scope {
@@ -72,11 +77,21 @@ const LISTS: Readonly<
   'warnings/*': 'has no name',
 };
 
+/** A page of the side bar, and its tabs. */
+function withTabs({ title: name, to }: Destination, may: May): Found[] {
+  const words = TOPICS.find((topic) => topic.to === to)?.words ?? '';
+  const tabs = TOPICS.filter((topic) => topic.to.startsWith(`${to}/`) && (!topic.isForAdministrators || may('server', 'can_edit')));
+  return [
+    { kind: 'Page', name, to, words },
+    ...tabs.map((tab) => ({ kind: 'Page', name: tab.title ?? name, to: tab.to, words: tab.words, isTab: true })),
+  ];
+}
+
 /** The pages, the instances of all projects, and the other objects of the current project and the server. */
 export function useFindable(): readonly Found[] {
   const { project, server } = useSession();
   const [may, inProject] = [useMay(), useProjectUrl()];
-  const pages = useNavigation().flatMap(([, destinations]) => destinations.map(({ title, to }) => ({ kind: 'Page', name: title, to })));
+  const pages = useNavigation().flatMap(([, destinations]) => destinations.flatMap((page) => withTabs(page, may)));
   const instances = useInstanceSummaries(undefined).data;
   const images = useApi<Image[]>(inProject('/1.0/images', { recursion: 1 })).data ?? [];
   const pools = usePoolNames() ?? [];

@@ -3,12 +3,13 @@ import { type ReactNode, useMemo, useState } from 'react';
 import { Autocomplete, Dialog, Input, Menu, MenuItem, Modal, ModalOverlay, TextField } from 'react-aria-components';
 import { useNavigate } from '../api/location.js';
 import { matcherOf } from '../text/search.js';
+import { beginsWords } from '../text/topics.js';
 import { type Found, useFindable } from './findable.js';
 
 /** The list does not scroll: one more letter narrows it faster. */
 const SHOWN_MAX = 10;
 
-/** Finds any object or page by its name. */
+/** Finds any object or page by its name, and a page also by everyday words. */
 export function Palette({ onClose }: { readonly onClose: () => void }): ReactNode {
   const [query, setQuery] = useState('');
   const navigate = useNavigate();
@@ -51,10 +52,16 @@ export function Palette({ onClose }: { readonly onClose: () => void }): ReactNod
   );
 }
 
-/** The exact name comes first, then names that begin with the query. */
+/** The exact name comes first, then names that begin with the query. Pages that only have it among their words come before the rest. */
 function bestOf(everything: readonly Found[], query: string): Found[] {
   const [matches, typed] = [matcherOf(query), query.trim().toLowerCase()];
-  const rankOf = ({ name }: Found): number => (name.toLowerCase() === typed ? 0 : name.toLowerCase().startsWith(typed) ? 1 : 2);
-  const found = everything.filter(({ name, kind, also = '' }) => matches(`${name} ${kind} ${also}`.toLowerCase()));
-  return [0, 1, 2].flatMap((rank) => found.filter((one) => rankOf(one) === rank)).slice(0, SHOWN_MAX);
+  const rankOf = ({ name, kind, also = '', words, isTab }: Found): number | undefined => {
+    if (isTab && typed === '') return undefined;
+    if (name.toLowerCase() === typed) return 0;
+    if (name.toLowerCase().startsWith(typed)) return 1;
+    if (words !== undefined && beginsWords(query, `${name} ${words}`)) return 2;
+    return matches(`${name} ${kind} ${also}`.toLowerCase()) ? 3 : undefined;
+  };
+  const ranks = everything.map(rankOf);
+  return [0, 1, 2, 3].flatMap((rank) => everything.filter((_one, at) => ranks[at] === rank)).slice(0, SHOWN_MAX);
 }

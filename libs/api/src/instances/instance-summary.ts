@@ -23,6 +23,8 @@ export interface InstanceSummary {
   stateful?: true;
   /** From its own `user.tags`. Absent if it has none. */
   tags?: string[];
+  /** Its deadline, RFC 3339. Absent if it has none. */
+  expires_at?: string;
   created_at: string;
 }
 

@@ -6,6 +6,7 @@ import { typeName } from '../../text/format.js';
 import { Link } from '../../ui/link.js';
 import { Table } from '../../ui/table.js';
 import { Status, Time } from '../../ui/values.js';
+import { EXPIRY_COLUMN, hasDeadlines } from '../instances/expiry-column.js';
 
 /** A plain table of instances, for pages that are about something else. */
 export function InstanceRows({ rows, empty }: { readonly rows: readonly InstanceSummary[]; readonly empty: ReactNode }): ReactNode {
@@ -29,6 +30,7 @@ export function InstanceRows({ rows, empty }: { readonly rows: readonly Instance
         },
         { title: 'Type', isMinor: true, cell: ({ type }) => typeName(type) },
         { title: 'Created', isMinor: true, cell: ({ created_at }) => <Time value={created_at} /> },
+        hasDeadlines(rows) && EXPIRY_COLUMN,
       ]}
     />
   );

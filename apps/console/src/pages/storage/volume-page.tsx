@@ -18,6 +18,7 @@ import { Inherited } from '../objects/inherited.js';
 import { ObjectMenu } from '../objects/object-menu.js';
 import { ObjectPage, Sections } from '../objects/object-page.js';
 import { InUse } from '../objects/used-by.js';
+import { MoveVolume } from './move-volume.js';
 import {
   contentName,
   memberOf,
@@ -73,7 +74,13 @@ function Shown({ at, volume, tab }: VolumeProps & { readonly tab: string }): Rea
       description={volume.description}
       badges={<Badge>{contentName(volume.content_type)}</Badge>}
       manual="storage/storage#volumes"
-      actions={<ObjectMenu rename={canEdit && rename} remove={canEdit && <DeleteVolume at={at} volume={volume} />} />}
+      actions={
+        <ObjectMenu
+          move={canEdit && <MoveVolume at={at} />}
+          rename={canEdit && rename}
+          remove={canEdit && <DeleteVolume at={at} volume={volume} />}
+        />
+      }
     >
       <Inherited feature="storage.volumes" />
       <Sections

@@ -88,6 +88,7 @@ export class InstanceSummaries {
       ephemeral: record.ephemeral,
       ...(record.stateful && { stateful: true as const }),
       ...(record.tags !== '' && { tags: tagsOf(record.tags) }),
+      ...(record.deadline && { expires_at: record.deadline }),
       created_at: record.createdAt,
     }));
   }

@@ -1,4 +1,5 @@
 import { TAGS_KEY } from '@incus/api/instances/annotations.js';
+import { LIFETIME_KEYS } from '@incus/api/instances/lifetime.js';
 import type { View } from '../../store/store.js';
 import { AMONG_IDS } from '../core/id-lists.js';
 import { type InstanceTypeName, instanceTypeOf } from './instances.repository.js';
@@ -19,9 +20,11 @@ export interface InstanceSummaryRecord {
   readonly stateful: boolean;
   /** The start of `user.tags`. */
   readonly tags: string;
+  /** Null without a lifetime. */
+  readonly deadline: string | null;
 }
 
-type Columns = readonly [number, number, string, string, number, string, string, string, number, string, number, string];
+type Columns = readonly [number, number, string, string, number, string, string, string, number, string, number, string, string | null];
 
 const own = (key: string): string => `(SELECT value FROM instances_config WHERE instance_id = i.id AND key = '${key}')`;
 const IMAGE = `coalesce(${own('image.description')}, trim(coalesce(${own('image.os')}, '') || ' ' || coalesce(${own('image.release')}, '')))`;
@@ -42,9 +45,9 @@ export function listNamedSummaries(view: View, project: string | undefined, name
 function summaries(view: View, where: string, ...params: readonly string[]): InstanceSummaryRecord[] {
   const found = view.get<{ json: string }>(
     `SELECT json_group_array(json_array(id, node_id, project, name, type, location, description, image, ephemeral, creation_date,
-       stateful, tags)) AS json
+       stateful, tags, deadline)) AS json
      FROM (SELECT i.id, i.node_id, pr.name AS project, i.name, i.type, n.name AS location, i.description, ${IMAGE} AS image, i.ephemeral,
-       i.creation_date, i.stateful, ${TAGS} AS tags
+       i.creation_date, i.stateful, ${TAGS} AS tags, ${own(LIFETIME_KEYS.deadline)} AS deadline
        FROM instances i JOIN projects pr ON pr.id = i.project_id JOIN nodes n ON n.id = i.node_id
        WHERE ${where} ORDER BY pr.name, i.name)`,
     ...params,
@@ -62,6 +65,7 @@ function summaries(view: View, where: string, ...params: readonly string[]): Ins
     createdAt: columns[9],
     stateful: columns[10] === 1,
     tags: columns[11],
+    deadline: columns[12],
   }));
 }
 

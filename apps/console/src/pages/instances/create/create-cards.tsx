@@ -19,7 +19,7 @@ import { useQuotas } from '../../../api/restrictions.js';
 import { diskQuotaOf, limitProps, tightestOf } from '../../../text/quotas.js';
 import { RouteField } from '../../ingress/route-field.js';
 
-interface Part {
+export interface Part {
   readonly draft: Draft;
   readonly onChange: (change: Partial<Draft>) => void;
 }

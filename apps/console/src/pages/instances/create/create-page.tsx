@@ -24,6 +24,7 @@ import { CloudInit, type Inherited, Resources, Source } from './create-cards.js'
 import { createInstance } from './create-instance.js';
 import { commandsOf, type Draft, EMPTY_DRAFT, isoFilesOf, memberOfIsos, nicOf, overriddenBy, poolOf, requestOf } from './draft.js';
 import { PlacementReasons, planPlacement, usePlacement } from './placement.js';
+import { Sandbox, sandboxFacts } from './sandbox-card.js';
 import { QuotasLeft } from '../../../ui/quotas-left.js';
 
 /** `?image=FINGERPRINT&type=virtual-machine` chooses an image of this server. */
@@ -48,8 +49,8 @@ export function CreatePage(): ReactNode {
   const uploadsIso = isoFilesOf(draft).length > 0;
   // The scheduler cannot know a volume that has yet to be uploaded.
   const planned = uploadsIso ? requestOf({ ...draft, file: undefined, driversFile: undefined }, inherited.devices) : request;
+  const rules = useApi<Project>(path`/1.0/projects/${project}`).data?.config ?? {};
   // Without a plan, an ISO goes to the member that serves the page, and its VM must follow if the project allows the choice.
-  const rules = useApi<Project>(uploadsIso ? path`/1.0/projects/${project}` : undefined).data?.config ?? {};
   const mayChoose = !isTrue(rules['restricted']) || rules['restricted.cluster.target'] === 'allow';
   const unplanned = uploadsIso && isScheduled && target === '' && mayChoose ? server.environment.server_name : target;
   const plan = usePlacement(planned, isPlanned ? target : undefined);
@@ -93,6 +94,7 @@ export function CreatePage(): ReactNode {
             inherited={inherited}
           />
           {draft.origin !== 'iso' && <CloudInit draft={draft} onChange={onChange} />}
+          <Sandbox draft={draft} onChange={onChange} inherited={inherited} rules={rules} />
         </fieldset>
         <div className="aside">
           <Card title="Summary">
@@ -104,6 +106,7 @@ export function CreatePage(): ReactNode {
                 Memory: spaced(draft.memory || (inherited.config['limits.memory'] ?? (isVm ? '1GiB' : 'No limit'))),
                 Pool: poolOf(draft, inherited.devices),
                 Network: choiceName(draft.network || choiceOf(nic)) || 'None',
+                ...sandboxFacts(draft, inherited, rules),
                 Member: !isPlanned && server.environment.server_clustered && (target || 'Chosen by the cluster'),
               }}
             />

@@ -1,5 +1,7 @@
 import { isRootDisk } from '@incus/api/devices/devices.js';
 import type { InstanceSource, InstancesPost } from '@incus/api/instances/instance.js';
+import { EGRESS_KEY } from '@incus/api/instances/egress-config.js';
+import { LIFETIME_KEYS } from '@incus/api/instances/lifetime.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { formatRoutes, ROUTES_KEY } from '@incus/api/ingress/route-config.js';
 import { parseTypedRoute } from '@incus/client/typed-route.js';
@@ -51,6 +53,11 @@ export interface Draft {
   /** As in `network-choice.ts`. */
   readonly network: string;
   readonly route: string;
+  readonly lifetime: string;
+  /** `delete` or `stop`. */
+  readonly lifetimeAction: string;
+  /** The allow list of outgoing traffic. */
+  readonly egress: string;
   readonly profiles: readonly string[];
   readonly sshKey: string;
   readonly userData: string;
@@ -76,6 +83,9 @@ export const EMPTY_DRAFT: Draft = {
   pool: '',
   network: '',
   route: '',
+  lifetime: '',
+  lifetimeAction: '',
+  egress: '',
   profiles: ['default'],
   sshKey: '',
   userData: '',
@@ -131,7 +141,8 @@ function routesValueOf(text: string): string {
   return typeof route === 'string' ? text.trim() : formatRoutes([route]);
 }
 
-function configOf({ origin, route, cpus, memory, processes, sshKey, userData, isWindows, firmware }: Draft): ConfigMap {
+function configOf(draft: Draft): ConfigMap {
+  const { origin, route, cpus, memory, processes, sshKey, userData, isWindows, firmware } = draft;
   const keys = sshKey
     .split('\n')
     .map((line) => line.trim())
@@ -141,6 +152,9 @@ function configOf({ origin, route, cpus, memory, processes, sshKey, userData, is
     'limits.memory': memory,
     'limits.processes': origin === 'container' ? processes.trim() : '',
     [ROUTES_KEY]: routesValueOf(route),
+    [LIFETIME_KEYS.duration]: draft.lifetime.trim(),
+    [LIFETIME_KEYS.wantedAction]: draft.lifetimeAction,
+    [EGRESS_KEY]: draft.egress.trim(),
     ...(isWindows && { 'image.os': 'Windows' }),
     ...(firmware && FIRMWARE[firmware].keys),
   };
@@ -161,6 +175,7 @@ export function overriddenBy(draft: Draft, inherited: { readonly config: ConfigM
   const keys = Object.keys(configOf(draft)).filter((key) => key.startsWith('cloud-init.'));
   return [
     ...options.map((option) => `${option} of ${name}`),
+    ...(draft.egress.trim() !== '' && inherited.config[EGRESS_KEY] ? [EGRESS_KEY] : []),
     ...keys.flatMap((key) => [key, key.replace('cloud-init.', 'user.')]).filter((key) => inherited.config[key]),
   ];
 }

@@ -16,6 +16,7 @@ import { Empty, Loaded, Loading, Problem } from '../../../ui/notice.js';
 import { Card, Page, Tabs } from '../../../ui/page.js';
 import { Badge, Status } from '../../../ui/values.js';
 import { hasReplication } from '../../replication/replication.js';
+import { StackLink } from '../../stacks/stack-link.js';
 import { ConfirmDelete, ConfirmPower, needsConfirmation } from '../confirmations.js';
 import { instancePage, instanceUrl, isRunning, POWER, power, type PowerAction } from '../power.js';
 import { FilesTab } from './files-tab.js';
@@ -116,6 +117,7 @@ function Shown({ instance, may, tab }: TabProps & { readonly tab: string }): Rea
       <Badge>{typeName(instance.type)}</Badge>
       {instance.ephemeral && <Badge tone="warning">Ephemeral</Badge>}
       <Status status={shownStatus(instance)} />
+      <StackLink instance={instance} />
     </>
   );
   return (

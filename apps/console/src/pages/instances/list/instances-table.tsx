@@ -13,6 +13,7 @@ import { Menu } from '../../../ui/menu.js';
 import { cellClass, type Column, ColumnHeading, type Order, sorted } from '../../../ui/table.js';
 import { None, Status } from '../../../ui/values.js';
 import { ConfirmDelete } from '../confirmations.js';
+import { EXPIRY_COLUMN, expiryOrder, hasDeadlines } from '../expiry-column.js';
 import { shownStatus } from '../health.js';
 import { instancePage, isRunning, POWER, type PowerAction } from '../power.js';
 import { useGlances } from './use-glances.js';
@@ -22,11 +23,12 @@ import { FirstLine } from '../../../ui/markdown.js';
 /** As in `.instances-table td`. */
 const ROW_HEIGHT = 52;
 
-const SORT_BY: Readonly<Record<string, (row: InstanceSummary) => string>> = {
+const SORT_BY: Readonly<Record<string, (row: InstanceSummary) => string | number>> = {
   Name: ({ name }) => name,
   Status: shownStatus,
   Project: ({ project }) => project,
   Member: ({ location }) => location,
+  Expires: expiryOrder,
 };
 
 interface Ordering {
@@ -62,7 +64,8 @@ export function InstancesTable({ rows, hasProjects, order, onOrder, ticked, onTi
   const [first = 0, end] = [indexes[0], (indexes.at(-1) ?? -1) + 1];
   const visible = rows.slice(first, end);
   const glances = useGlances(visible);
-  const columns = useColumns(hasProjects, (row) => (isRunning(row) ? glances?.get(instanceKey(row)) : undefined), onPower);
+  const hasExpiry = useMemo(() => hasDeadlines(rows), [rows]);
+  const columns = useColumns({ hasProjects, hasExpiry }, (row) => (isRunning(row) ? glances?.get(instanceKey(row)) : undefined), onPower);
   const canSelect = useMay()('instance', 'can_update_state');
   const isAllTicked = ticked.size >= rows.length && rows.every((row) => ticked.has(instanceKey(row)));
   const toggle = (key: string): void => onTick(new Set(ticked.has(key) ? [...ticked].filter((other) => other !== key) : [...ticked, key]));
@@ -115,18 +118,21 @@ export function InstancesTable({ rows, hasProjects, order, onOrder, ticked, onTi
 }
 
 function useColumns(
-  hasProjects: boolean,
+  { hasProjects, hasExpiry }: { readonly hasProjects: boolean; readonly hasExpiry: boolean },
   glanceOf: (row: InstanceSummary) => InstanceGlance | undefined,
   onPower: InstancesTableProps['onPower'],
 ): Column<InstanceSummary>[] {
   const { server_clustered: isClustered } = useSession().server.environment;
+  // With all columns, a laptop has no room for the names.
+  const isCrowded = hasExpiry && hasProjects && isClustered;
   const columns: (Column<InstanceSummary> | false)[] = [
     { title: 'Name', cell: (row) => <NameCell row={row} /> },
     { title: 'Status', width: '120px', cell: (row) => <Status status={shownStatus(row)} /> },
+    hasExpiry && EXPIRY_COLUMN,
     hasProjects && { title: 'Project', width: '11%', isMinor: true, cell: ({ project }) => project },
     isClustered && { title: 'Member', width: '11%', isMinor: true, cell: ({ location }) => location },
     { title: 'Address', width: '16%', isMinor: true, cell: (row) => <AddressCell addresses={glanceOf(row)?.addresses ?? []} /> },
-    { title: 'CPU', width: '172px', isMinor: true, cell: (row) => <CpuCell cpu={glanceOf(row)?.cpu} /> },
+    !isCrowded && { title: 'CPU', width: '172px', isMinor: true, cell: (row) => <CpuCell cpu={glanceOf(row)?.cpu} /> },
     {
       title: 'Memory',
       width: '96px',
