@@ -248,4 +248,20 @@ withBrowser('protection in the console', () => {
     await admin.row('web').getByText('No backup', { exact: true }).waitFor();
     await admin.inspect('protection-failing');
   });
+
+  test('the findings of health about protection are on the page and below the table, and its notes on the overview', async () => {
+    const finding = 'Nothing can be restored from repository "offsite"';
+    expect(ok('protection list').split('that concern protection:')[1]).toContain(finding);
+    expect(ok('protection list -f csv')).not.toContain('that concern protection');
+    await admin.go('/protection');
+    await admin.sees(finding);
+    await admin.sees(/^and \d+ findings? of health$/);
+    await admin.inspect('protection-findings');
+    ok('create --empty unplanned');
+    expect(incus.daemon.incus(['cluster', 'health'], { client: 'ours' }).stdout).toMatch(/^Notes.*^- No backup is scheduled for/ms);
+    await admin.go('/');
+    await admin.page.getByRole('button', { name: /^Show \d+ notes?$/ }).click();
+    await admin.sees('No backup is scheduled for');
+    await admin.inspect('overview-notes');
+  });
 });

@@ -3,6 +3,8 @@ import { appendFileSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmS
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import type { HealthReport } from '@incus/api/cluster/health.js';
+import type { HostCheck } from '@incus/api/host/doctor.js';
 import type { Verification } from '@incus/api/server/verification.js';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { busyboxImage } from '../fixtures/images/images.js';
@@ -113,6 +115,14 @@ test('a repair that fails is a health finding until a retry succeeds', async () 
   await until(() => health().includes('Could not repair network'), REPAIR_MS, 'the finding');
   sh(`ip link delete ${bridge}`);
   await until(() => isPortOf(bridge, port) && !health().includes('Could not repair'), REPAIR_MS, 'the repair');
+});
+
+test('health names each check that doctor does not pass', () => {
+  const checks = JSON.parse(ok('query /1.0/x-doctor')) as HostCheck[];
+  const { findings, notes = [] } = JSON.parse(ok('query /1.0/x-health')) as HealthReport;
+  const said = [...findings, ...notes].flatMap(({ check, message }) => (check === 'doctor' ? message : [])).join(' ');
+  const problems = checks.filter(({ name, status }) => status !== 'ok' && name !== 'forwarding').map(({ name }) => name);
+  expect([said !== '', problems.filter((name) => !said.includes(name))]).toEqual([problems.length > 0, []]);
 });
 
 test('verify finds what has no event, and repairs only when asked', async () => {

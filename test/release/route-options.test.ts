@@ -97,6 +97,18 @@ test('a blocked relay is in the status and in health', async () => {
   expect(await findings()).toEqual([]);
 });
 
+test('a route whose instance is stopped is a finding of health', async () => {
+  const ofBackends = async (): Promise<string> =>
+    (await json<HealthReport>('query /1.0/x-health')).findings
+      .flatMap(({ x_code, message }) => (x_code === 'route-backend' ? message : []))
+      .join();
+  await site.incus('stop --force web');
+  await until(async () => (await ofBackends()) === 'Route "web.lan": Instance "web" is stopped', 20_000, 'the finding');
+  await site.incus('start web');
+  await site.untilAnswers('web.lan', 'web');
+  await until(async () => (await ofBackends()) === '', 20_000, 'the end of the finding');
+});
+
 test('the server has routes to a device, to its console and to a different host, and a device that fails is no longer OK', async () => {
   expect(await site.incus(`route add nas.lan:5000 --to ${CLIENT}`)).toBe(`https://nas.lan -> ${CLIENT}:5000\n`);
   await site.incus('route add console.lan --to console');

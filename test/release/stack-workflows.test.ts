@@ -60,11 +60,21 @@ test('a different member rolls back the update of a member that stays down', asy
   const hasChanged = "EXISTS (SELECT 1 FROM instances_config WHERE key = 'limits.kernel.nofile' AND value = '200')";
   await crashDuring(`apply -f ${file} --set compose.shop`, hasChanged);
   await until(() => statusOf('shop') === 'INTERRUPTED', 30_000, 'the status to show the interruption');
+  expect(run('cluster health -f csv').stdout).toMatch(/^WARNING,stack,.*was interrupted/m);
   // A refused command leaves the recovery in place.
   expect(run('stack move shop --target typo').status).toBe(1);
   await until(() => statusOf('shop') === 'RUNNING', 90_000, 'the recovery');
   expect(ok('list shop- -f csv -c limits.kernel.nofile')).toBe('100\n100\n100');
   await bringBack();
+});
+
+test('a stack with a stopped service is degraded, and a note of health', () => {
+  const note = 'Some services of stack "shop" are stopped';
+  expect(run('cluster health').stdout).not.toMatch(/stack "shop"/);
+  ok('stop --force shop-a');
+  expect([statusOf('shop'), run('cluster health').stdout]).toEqual(['DEGRADED', expect.stringContaining(note)]);
+  ok('start shop-a');
+  expect(run('cluster health').stdout).not.toContain(note);
 });
 
 test('the next daemon finishes a move', async () => {

@@ -11,8 +11,6 @@ import { type StackRecord, findStack } from '@incus/db/repositories/stacks/stack
 import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { SUBNETS_KEY } from '@incus/drivers/network/mesh/mesh-rules.js';
-import { findWorkflowOf } from '@incus/db/repositories/workflows/workflows.repository.js';
-import { isLegacyLock } from '@incus/db/repositories/workflows/legacy-locks.js';
 import { listStacksWithFiles, listStackRevisions } from '@incus/db/repositories/stacks/stack-revisions.repository.js';
 import { readServerConfig, readSettings } from '@incus/db/repositories/server/server-config.repository.js';
 import { ingressSettings, type IngressSettings, routeUrl } from '@incus/api/ingress/settings.js';
@@ -26,6 +24,7 @@ import { mayRequest } from '../projects/stacks/request-rights.js';
 import { objectsOfStacks, type StackObject } from '../projects/stacks/stack-objects.js';
 import { type Service, servicesOf } from '../projects/stacks/stack-services.js';
 import { isPlainService, serviceNameOf } from '../projects/stacks/stack-layout.js';
+import { progressOf } from '../projects/stacks/stack-progress.js';
 import { ObjectHolds } from '../core/workflows/object-holds.js';
 import { mayHandleFiles } from '../projects/stacks/file-rights.js';
 import { missingStack, stackIdOf } from './stack-ref.js';
@@ -149,10 +148,8 @@ export class StacksService {
   }
 
   private async statusOf(record: StackRecord | undefined, services: readonly StackService[]): Promise<Stack['status']> {
-    const workflow = record && this.store.readNow((view) => findWorkflowOf(view, { type: 'set', id: record.id }));
-    if (workflow !== undefined && (await this.holds.isActive(workflow))) return 'Changing';
-    if (workflow !== undefined && !isLegacyLock(workflow)) return 'Interrupted';
-    if (record?.checkpoints.open !== undefined) return 'Interrupted';
+    const progress = record && (await progressOf(this.store, this.holds, record.id));
+    if (progress !== undefined) return progress;
     if (services.length === 0) return 'Down';
     if (services.every(({ status }) => status === 'Stopped' || status === 'Completed')) return 'Stopped';
     const isWell = ({ status, health }: StackService): boolean =>

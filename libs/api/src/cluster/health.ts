@@ -18,7 +18,12 @@ export interface HealthFinding extends Remedy {
   advice: string;
   /** Command lines for a POSIX shell, in order. Words in capitals are placeholders. */
   commands: string[];
+  /** Present if it concerns failovers, replicas, snapshots or backups. Views of the protection show such findings. */
+  protection?: true;
 }
+
+/** A gap that may be the operator's choice, such as an instance without backups. It does not change the status. */
+export type HealthNote = Omit<HealthFinding, 'severity'>;
 
 export interface HealthMember {
   /** Empty on a single server. */
@@ -64,4 +69,6 @@ export interface HealthReport {
   findings: HealthFinding[];
   /** The number of findings that are left out because their check found too many. */
   omitted_findings: number;
+  /** Absent before release 0.5.0. Each check has at most 100. */
+  notes?: HealthNote[];
 }

@@ -83,6 +83,12 @@ export const CHANGED_DEFAULTS: readonly ChangedDefault[] = [
   },
   { key: 'cluster.healing_stalled_pools', since: 26, former: 'false', now: 'Healing fails over the instances of a pool that has stalled' },
   {
+    key: 'health.basic_status',
+    since: 26,
+    former: 'true',
+    now: 'Errors of doctor, differences of verify, failed routes, interrupted stacks and incomplete backups make the status of health a warning',
+  },
+  {
     key: 'ingress.private_visitors',
     since: 26,
     former: 'false',

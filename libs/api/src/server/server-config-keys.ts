@@ -219,6 +219,8 @@ const KEYS = {
   'egress.internal_names': global({ check: internalNamesError }),
   'egress.nameservers': global({ check: optional(listOf(isIp)) }),
 
+  'health.basic_status': global({ type: 'bool', default: 'false' }),
+
   'images.auto_update_cached': global({ type: 'bool', default: 'true' }),
   'images.auto_update_interval': global({ type: 'int', default: '6' }),
   'images.catalog_server': global({ default: 'https://images.linuxcontainers.org', check: optional(publicWebAddress) }),

@@ -115,6 +115,8 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
     'Names on [egress lists](../networks/egress.md#internal-servers) that may resolve to private addresses, and private addresses or subnets that lists may have, each with an optional `:PORT`, separated by commas.',
   'egress.nameservers': "DNS servers that resolve the names on egress lists instead of the network's and the host's, separated by commas.",
 
+  'health.basic_status':
+    'The [findings that release 0.5.0 has added](details/health.md#what-health-includes) from other commands are only notes, and do not change the status of health.',
   'images.auto_update_cached': 'Updates images that were downloaded for an instance.',
   'images.auto_update_interval': 'Hours between two checks for newer versions of images; `0` turns them off.',
   'images.catalog_server': 'Simplestreams server whose images the web console offers for new instances.',

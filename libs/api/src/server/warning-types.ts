@@ -56,6 +56,7 @@ export const WARNING_TYPES = {
   tooFewReady: low(1113, 'Too few instances are kept ready'),
   egressGatewayDown: high(1116, 'The egress gateway is down'),
   hostRepaired: { code: 1032, text: 'An outside change of the host was repaired', severity: 'moderate' },
+  differencesFound: high(1033, 'The server differs from the database'),
   diskFull: high(1031, 'The disk of the database is full'),
   acmeFailed: high(1048, 'No certificate from the ACME CA'),
   openFgaWithoutTags: low(1049, 'The OpenFGA model has no security tags'),

@@ -43,6 +43,7 @@ test('a server that has run a release in between keeps what it had there, and wh
     'apply.share_routes': 'true',
     'audit.max_records': '5',
     'cluster.healing_stalled_pools': 'false',
+    'health.basic_status': 'true',
     'ingress.private_visitors': 'false',
     'instances.disk.any_options': 'true',
     'instances.disk.later_mounts': 'true',

@@ -18,7 +18,8 @@ import { DEFAULT_PROFILE, rootPoolOf } from '../setup/steps.js';
 import { Capacity, Quotas } from './capacity.js';
 import { RecentEvents, RunningOperations } from './feeds.js';
 import { ClusterFigures, HealthFigure, InstanceFigures } from './figures.js';
-import { Findings, useHealth } from './health.js';
+import { Findings } from '../objects/findings.js';
+import { useHealth } from './health.js';
 
 const ROWS_MAX = 8;
 
@@ -73,7 +74,7 @@ function OfServer(): ReactNode {
         {isClustered && <ClusterFigures members={members.data} health={health.data} />}
       </div>
       <Problem error={health.error} />
-      {health.data && <Findings report={health.data} />}
+      {health.data && <Findings title="Needs attention" findings={health.data.findings} omitted={health.data.omitted_findings} />}
       <div className="with-aside">
         <div className="stack">
           <Card
@@ -87,6 +88,7 @@ function OfServer(): ReactNode {
               <MembersTable hosts={shown} loads={loads} />
             )}
           </Card>
+          <Findings title="Notes of health" findings={health.data?.notes ?? []} shownFirst={0} />
           <RecentEvents project={undefined} />
         </div>
         <div className="stack">

@@ -57,6 +57,7 @@ export function rowsOf(objects: readonly Protection[], jobs: readonly BackupJob[
       .filter(({ schedule }) => !['', '@never'].includes(schedule))
       .map((job) => [keyOf(JOB_KINDS[job.type] ?? job.type, job), job.schedule]),
   );
+  const failures = new Map(jobs.filter(({ error }) => error !== '').map((job) => [keyOf(JOB_KINDS[job.type] ?? job.type, job), job]));
   return objects.map((object) => {
     const { type, failover, restores } = object;
     const key = keyOf(type, object);
@@ -66,9 +67,18 @@ export function rowsOf(objects: readonly Protection[], jobs: readonly BackupJob[
       .toSorted((a, b) => Date.parse(b.restorable_to ?? '') - Date.parse(a.restorable_to ?? ''))[0];
     // A volume may be in the backups of its instance.
     const lacksSchedule = schedule === '' && (type !== 'volume' || newest === undefined);
+    const failed = failures.get(key);
     const gaps: (Gap | false)[] = [
       failover.status === 'blocked' && { text: failover.reason, isFailure: true, actions: failover.x_actions },
       ...restores.flatMap((restore) => restoreGaps(restore, restores.length === 1)),
+      // The problem of an object without any backup has the error.
+      failed !== undefined &&
+        newest !== undefined && {
+          text: `The last backup failed: ${failed.error}`,
+          isFailure: true,
+          remedy: 'back up',
+          repository: failed.repository,
+        },
       lacksSchedule && { text: 'No backup schedule', isFailure: false, remedy: 'schedule' },
       schedule !== '' && restores.length === 0 && { text: 'No backup yet', isFailure: false, remedy: 'back up' },
     ];

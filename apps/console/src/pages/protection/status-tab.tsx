@@ -1,9 +1,11 @@
 import { CalendarClock, Camera, LifeBuoy, SearchX } from 'lucide-react';
 import { type ReactNode, useMemo, useState } from 'react';
+import type { HealthReport } from '@incus/api/cluster/health.js';
 import type { Protection } from '@incus/api/cluster/protection.js';
 import { appendQuery } from '@incus/client/calls.js';
 import { useApi } from '../../api/queries.js';
 import { useMay, useSession } from '../../api/session.js';
+import { countOf } from '../../text/format.js';
 import { searched } from '../../text/search.js';
 import { Button, ButtonLink } from '../../ui/button.js';
 import { Checkbox, SearchField } from '../../ui/fields.js';
@@ -13,6 +15,7 @@ import { Card } from '../../ui/page.js';
 import { Table } from '../../ui/table.js';
 import { Figure } from '../../ui/values.js';
 import { scopeOf, useJobs, useRepositories } from '../backups/backups.js';
+import { Findings } from '../objects/findings.js';
 import { useProjectScope } from '../objects/project-scope.js';
 import { openBackupSchedule, openSnapshotSchedule } from './remedies.js';
 import { KINDS, pageOf, type Row, rowsOf } from './rows.js';
@@ -25,6 +28,8 @@ export function StatusTab(): ReactNode {
   const [project, allProjects] = useProjectScope();
   const objects = useApi<Protection[]>(appendQuery('/1.0/x-protection', scopeOf(project)), READ);
   const [jobs, repositories] = [useJobs(project), useRepositories()];
+  const health = useApi<HealthReport>(useMay()('server', 'can_edit') ? '/1.0/x-health' : undefined, READ);
+  const findings = health.data?.findings.filter(({ protection }) => protection) ?? [];
   const rows = useMemo(() => rowsOf(objects.data ?? [], jobs.data ?? []), [objects.data, jobs.data]);
   return (
     <>
@@ -41,12 +46,14 @@ export function StatusTab(): ReactNode {
         </Notice>
       )}
       <Problem error={repositories.error} />
+      <Problem error={health.error} />
+      <Findings title="Findings of health" findings={findings} />
       <Loaded query={objects}>
         {() => (
           <Loaded query={jobs}>
             {() => (
               <>
-                {rows.length > 0 && <Figures rows={rows} />}
+                {rows.length > 0 && <Figures rows={rows} findingCount={findings.length} />}
                 <Objects rows={rows} repositories={repositories.data?.map(({ name }) => name) ?? []} hasProjects={project === undefined}>
                   {allProjects}
                 </Objects>
@@ -59,7 +66,7 @@ export function StatusTab(): ReactNode {
   );
 }
 
-function Figures({ rows }: { readonly rows: readonly Row[] }): ReactNode {
+function Figures({ rows, findingCount }: { readonly rows: readonly Row[]; readonly findingCount: number }): ReactNode {
   const { server_clustered: isClustered } = useSession().server.environment;
   const share = (all: readonly Row[], counts: (row: Row) => unknown): string => `${all.filter(counts).length} of ${all.length}`;
   const instances = rows.filter(({ type }) => type === 'instance');
@@ -74,7 +81,7 @@ function Figures({ rows }: { readonly rows: readonly Row[] }): ReactNode {
       <Figure label="Fail over" note={isClustered ? 'instances, without your help' : 'A failover needs a cluster'}>
         {isClustered ? share(instances, ({ failover }) => failover.status === 'automatic') : '–'}
       </Figure>
-      <Figure label="With gaps" note="listed first">
+      <Figure label="With gaps" note={findingCount === 0 ? 'listed first' : `and ${countOf(findingCount, 'finding')} of health`}>
         {share(rows, ({ gaps }) => gaps.length)}
       </Figure>
     </div>

@@ -10,6 +10,7 @@ import { printLine } from '../../output/stdio.js';
 import { visibleLine } from '../../output/visible-text.js';
 import { wrapWords } from '../../output/wrap-words.js';
 import { localDate, withLocalTimes } from '../../output/dates.js';
+import { printBriefly } from './finding-lines.js';
 
 const EXIT_CODES: Readonly<Record<HealthStatus, number>> = { ok: 0, warning: 1, critical: 2 };
 
@@ -24,9 +25,10 @@ export const health = command({
   short: 'Check the health of the cluster or server',
   long: `Check the health of the cluster or server
 
-Checks the quorum, members, versions, database replicas, clocks, disks, storage
-pools, certificates, tokens, instances, and the schedules of snapshots and
-backups, and prints the commands that fix each problem. It needs no quorum.
+Ask this first. It checks members, disks, pools, certificates, networks and
+instances, includes the problems of protection, backups, replicas, routes,
+stacks, warnings, doctor and the last verify, and prints the commands that fix
+each. It needs no quorum. Notes are gaps that may be your choice.
 
 The exit status is 0 if all is well, 1 for warnings, and 2 for critical findings
 or if the server cannot be asked.`,
@@ -44,6 +46,7 @@ or if the server cannot be asked.`,
         type: 'any',
       });
     if (isTable && report.omitted_findings > 0) printLine(`${report.omitted_findings} more findings are not shown`);
+    if (isTable) printBriefly(cli, 'Notes, which do not change the status:', report.notes ?? []);
     const checks = [...new Set(report.findings.map(({ check }) => check))];
     if (report.status !== 'ok') throw new CommandFailure(`Failed checks: ${checks.join(', ')}`, EXIT_CODES[report.status]);
   },

@@ -1,4 +1,8 @@
+import type { AuthEntitlements } from '@incus/api/access/auth-login.js';
+import type { HealthReport } from '@incus/api/cluster/health.js';
 import type { Protection, RestoreProtection } from '@incus/api/cluster/protection.js';
+import { messageOf } from '@incus/base/fault.js';
+import type { IncusClient } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { forReport } from '../../cli/command-scope.js';
 import { command } from '../../cli/command.js';
@@ -9,6 +13,7 @@ import { byColumns } from '../../output/natural-sort.js';
 import { checkListFormat, printListing } from '../../output/render.js';
 import { printLine } from '../../output/stdio.js';
 import { visibleLine } from '../../output/visible-text.js';
+import { printBriefly } from '../cluster/finding-lines.js';
 
 const newest = (times: readonly (string | null)[]): string => {
   const [time] = times.flatMap((one) => one ?? []).sort((a, b) => Date.parse(b) - Date.parse(a));
@@ -46,6 +51,22 @@ function printRemedies(cli: Cli, objects: readonly Protection[]): void {
   }
 }
 
+/** No row shows a failed job, an old replica or a lost member, so a table without problems would mislead. Only administrators may ask. */
+async function printFindings(cli: Cli, client: IncusClient): Promise<void> {
+  try {
+    const { value: rights } = await client.get<AuthEntitlements>('/1.0/x-auth/self/entitlements');
+    if (!rights['server']?.includes('can_edit')) return;
+    const { findings } = (await client.get<HealthReport>('/1.0/x-health')).value;
+    printBriefly(
+      cli,
+      'Findings of "incus cluster health" that concern protection:',
+      findings.filter(({ protection }) => protection),
+    );
+  } catch (error) {
+    printLine(`The findings of health could not be read: ${visibleLine(messageOf(error))}`);
+  }
+}
+
 const DEFAULT_COLUMNS = 'tnLflrPE';
 const COLUMNS: Readonly<Record<string, Column<Protection>>> = {
   e: { name: 'PROJECT', show: (it) => it.project },
@@ -75,7 +96,8 @@ export const list = command({
   long: `List what can fail over, and what can be restored
 
 The server plans the loss of each member and the recovery from each repository,
-and changes nothing.
+and changes nothing. Below the default table, administrators also get the
+findings of "incus cluster health" that concern protection.
 
 Default column layout: ${DEFAULT_COLUMNS}
 
@@ -105,6 +127,8 @@ Columns (-c):
     const columns = parseColumns(COLUMNS, allProjects && !given.has('columns') ? `e${DEFAULT_COLUMNS}` : flags.columns);
     const header = columns.map((column) => column.name);
     printListing(flags.format, { header, rows: rowsOf(columns, raw).sort(byColumns), raw, type: '[]Protection' });
-    if (flags.format === 'table' && !given.has('columns')) printRemedies(cli, raw);
+    if (flags.format !== 'table' || given.has('columns')) return;
+    printRemedies(cli, raw);
+    await printFindings(cli, client);
   },
 });

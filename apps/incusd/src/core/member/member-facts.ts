@@ -1,4 +1,5 @@
 /** What a member reports about its own health. Members of different releases exchange this: add fields, and change none. */
+import type { HostCheck } from '@incus/api/host/doctor.js';
 import type { HelperStatus } from '@incus/drivers/host/helpers/supervisor.js';
 import type { Discrepancy } from '@incus/api/server/verification.js';
 import type { DiskFault } from '@incus/drivers/host/disks/disk-faults.js';
@@ -104,6 +105,8 @@ export interface HostFacts {
   readonly disks: readonly DiskFault[];
   /** Why smartctl, which is installed, could not be asked. */
   readonly smartFailure?: string | undefined;
+  /** The checks of doctor that are not `ok`. Undefined before its first run has ended, and from release 0.4.0. */
+  readonly doctor?: readonly HostCheck[] | undefined;
 }
 
 /** A mesh network that is up on a member. */

@@ -171,6 +171,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('apply.rewind_all'), 26],
   [key('apply.separate_services'), 26],
   [key('apply.share_routes'), 26],
+  [key('health.basic_status'), 26],
   [key('instances.import.force'), 26],
   [key('instances.keep_host_paths'), 26],
   [key('notifications.always_resolved'), 26],

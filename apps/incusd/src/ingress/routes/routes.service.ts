@@ -39,11 +39,14 @@ const FRESHNESS = {
   ofOne: { ageMs: 0, patienceMs: ANSWER_MS },
   ofHealth: { ageMs: 30_000, patienceMs: 1_000 },
 } as const satisfies Readonly<Record<string, Freshness>>;
-/** Health reports so many hosts whose requests fail. */
+/** Health reports so many hosts whose routes have a problem. */
 const TROUBLED_MAX = 20;
 
 const statusOf = (checks: Route['checks']): RouteStatus =>
   WORST_FIRST.find((one) => Object.values(checks).some((check) => check.status === one)) ?? 'ok';
+
+const mayNotServe = ({ status, checks: { backend, request } }: Route): boolean =>
+  status === 'failed' || backend.status !== 'ok' || (request?.status ?? 'ok') !== 'ok';
 
 const allRoutesOf = (rows: RouteRows, host: string): RouteClaim[][] => [...byRouteName(rows.claimsOf(host)).values()];
 
@@ -72,7 +75,7 @@ const isLookedUpFor = (rows: RouteRows, name: string): boolean =>
 @Injectable()
 export class RoutesService implements OnModuleDestroy {
   private readonly dns = new DnsAnswers();
-  /** The hosts whose requests have failed for health, and those that it has yet to try in this round. */
+  /** The hosts in which health has found a problem, and those that it has yet to try in this round. */
   private troubled: readonly string[] = [];
   private untried: string[] = [];
 
@@ -104,17 +107,23 @@ export class RoutesService implements OnModuleDestroy {
     });
   }
 
-  /** For health. Each call tries the routes that have failed, and the next few of the others. */
+  /** For health. Each call checks the routes that had a problem, and the next few of the others. */
   troubles(): Promise<Route[]> {
     return this.index.use(async (rows) => {
-      if (this.untried.length === 0) this.untried = [...rows.hosts()];
+      if (this.untried.length === 0) {
+        this.untried = [...rows.hosts()];
+        this.dns.keepOnly((one) => isLookedUpFor(rows, one));
+      }
       const hosts = new Set([...this.troubled, ...this.untried.splice(-this.trials.batchSize)]);
       const routes = [...hosts].flatMap((host) => allRoutesOf(rows, host));
       if (routes.length === 0) return [];
+      await this.dns.refresh(namesOf(routes.flat()), DNS_PATIENCE_MS);
       const described = this.store.readNow((view) => this.describe(view, rows, routes));
-      const unwell = (await this.tried(described, FRESHNESS.ofHealth)).filter(({ checks }) => (checks.request?.status ?? 'ok') !== 'ok');
+      const tried = await this.tried(described, FRESHNESS.ofHealth);
+      // Warnings of DNS are common on a LAN, and must not take the places of routes that do not serve.
+      const unwell = [...tried.filter(mayNotServe), ...tried.filter((route) => !mayNotServe(route) && route.status !== 'ok')];
       this.troubled = [...new Set(unwell.map(({ host }) => host))].slice(0, TROUBLED_MAX);
-      return unwell.filter(({ host, checks }) => this.troubled.includes(host) && checks.request?.status !== 'pending');
+      return unwell.filter(({ host }) => this.troubled.includes(host));
     });
   }
 

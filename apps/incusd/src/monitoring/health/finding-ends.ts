@@ -41,10 +41,15 @@ export function endOf(view: View, facts: ClusterFacts, findings: readonly Health
   // Each member has its own part of a pool or network, which can be repaired by itself.
   if (elsewhere !== undefined && url !== '' && !['pool', 'apply'].includes(check))
     return closed(`It is now reported for ${elsewhere.member === '' ? 'the cluster' : quote(elsewhere.member)}`);
+  if (check === 'doctor') return hasRunDoctor(facts, member) ? RESOLVED : OPEN;
   if (check === 'target') return ofTargets(facts, path.at(-1));
   if (check === 'failover') return ofFailover(facts, member, instance);
   return instance === undefined ? RESOLVED : ofInstance(facts, check, instance);
 }
+
+/** A daemon that has just started has no result yet. */
+const hasRunDoctor = ({ members }: ClusterFacts, member: string): boolean =>
+  members.some(({ name, answer }) => name === member && answer.kind === 'facts' && answer.facts.host?.doctor !== undefined);
 
 const isOf =
   (instance: InstanceRecord) =>

@@ -1,6 +1,7 @@
 import { Module } from '@nestjs/common';
 import { ClusterModule } from '../../cluster/cluster.module.js';
 import { HostStateModule } from '../../server/host-state/host-state.module.js';
+import { ServerModule } from '../../server/server.module.js';
 import { RouteIndexModule } from '../../ingress/core/route-index.module.js';
 import { RoutesModule } from '../../ingress/routes/routes.module.js';
 import { InstancesModule } from '../../instances/instances.module.js';
@@ -15,6 +16,7 @@ import { MeshFactsReader } from './facts/mesh-facts.js';
 import { OwnFacts } from './facts/own-facts.js';
 import { PoolUsage } from './facts/pool-usage.js';
 import { SnapshotAges } from './facts/snapshot-ages.js';
+import { StackFactsReader } from './facts/stack-facts.js';
 import { Workload } from './facts/workload.js';
 import { HealthController } from './health.controller.js';
 import { HealthService } from './health.service.js';
@@ -22,7 +24,16 @@ import { StallWatch } from './facts/stall-watch.js';
 import { TargetPorts } from './facts/target-ports.js';
 
 @Module({
-  imports: [ClusterModule, HostStateModule, InstancesModule, NetworksModule, ProtectionModule, RouteIndexModule, RoutesModule],
+  imports: [
+    ClusterModule,
+    HostStateModule,
+    InstancesModule,
+    NetworksModule,
+    ProtectionModule,
+    RouteIndexModule,
+    RoutesModule,
+    ServerModule,
+  ],
   controllers: [HealthController],
   providers: [
     Credentials,
@@ -35,6 +46,7 @@ import { TargetPorts } from './facts/target-ports.js';
     OwnFacts,
     PoolUsage,
     SnapshotAges,
+    StackFactsReader,
     StallWatch,
     TargetPorts,
     Workload,

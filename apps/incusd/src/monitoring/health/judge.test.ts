@@ -1,53 +1,15 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from '@jest/globals';
 import type { LogMemberStatus } from '@incus/cluster/ports/replicated-log.js';
-import type { WarningRecord } from '@incus/db/repositories/server/warnings.repository.js';
 import type { MeshProbe } from '@incus/drivers/network/mesh/mesh-probes.js';
 import { problemOf } from '../../../../../test/fixtures/command-problem.js';
+import { answer, cluster, DAY, job, member, NOW, onB, warning, withB } from '../../../../../test/fixtures/health-facts.js';
 import type { MemberFacts, MeshFacts, PoolFacts } from '../../core/member/member-facts.js';
-import type { BackupFacts, ScheduledJob } from './facts/backup-facts.js';
-import type { Answer, ClusterFacts, Credential, Member } from './facts/cluster-facts.js';
+import type { BackupFacts } from './facts/backup-facts.js';
+import type { Answer, ClusterFacts, Credential } from './facts/cluster-facts.js';
 import { faultTolerance } from '../../core/member/fault-tolerance.js';
 import { judge } from './judge.js';
 
-const NOW = Date.parse('2027-01-10T12:00:00Z');
-const DAY = 86_400_000;
-
-const answer = (facts: Partial<MemberFacts> = {}, roundTripMs = 0): Answer => ({
-  kind: 'facts',
-  askedMs: NOW - roundTripMs,
-  answeredMs: NOW,
-  facts: {
-    clock: { receivedMs: NOW, sentMs: NOW },
-    replica: { isCurrent: true, applied: 5000, commit: 5000 },
-    disk: { state: 'done', value: { space: { used: 90, total: 100 }, writeMs: 1 } },
-    pools: [],
-    failures: [],
-    instances: [],
-    unhealthy: [],
-    snapshots: { scheduled: 1, overdue: [] },
-    ...facts,
-  },
-});
-
-const member = (name: string, more: Partial<Member> = {}): Member => ({
-  ...{ name, version: '0.2.0', state: 'created', isVoter: true, isFull: false, unreplicated: undefined, answer: answer() },
-  ...more,
-});
-
-const cluster = (more: Partial<ClusterFacts> = {}): ClusterFacts => ({
-  ...{ nowMs: NOW, self: 'a', directory: '/var/lib/incus', faultTolerance: 1, commit: 5000, isFinalized: true, replication: [] },
-  ...{ members: [member('a'), member('b'), member('c')], credentials: [], warnings: [], backups: { count: 0, newestAt: undefined } },
-  repositoryBackups: { jobs: [], repositories: [], uncovered: [] },
-  protection: { objects: [], repositories: [] },
-  breaches: [],
-  instanceCount: 50_000,
-  ...more,
-});
-
-const withB = (b: Partial<Member>, more: Partial<ClusterFacts> = {}): ClusterFacts =>
-  cluster({ members: [member('a'), member('b', b), member('c')], ...more });
-const onB = (facts: Partial<MemberFacts>, more: Partial<ClusterFacts> = {}): ClusterFacts => withB({ answer: answer(facts) }, more);
 const silent = (isOffline: boolean, instances: number): Answer => ({ kind: 'silent', message: 'No heartbeat', isOffline, instances });
 const clock = (offMs: number): Partial<MemberFacts> => ({ clock: { receivedMs: NOW + offMs, sentMs: NOW + offMs } });
 const unconfirmed = { replica: { isCurrent: false, applied: 5000, commit: 5000 } };
@@ -61,11 +23,6 @@ const ending = (type: Credential['type'], leftDays: number, lifeDays = 365): Clu
   const untilMs = NOW + leftDays * DAY;
   return cluster({ credentials: [{ type, name: 'b', fingerprint: 'ab'.repeat(32), fromMs: untilMs - lifeDays * DAY, untilMs }] });
 };
-const warning = (kind: WarningRecord['kind'], path?: string[]): Partial<ClusterFacts> => {
-  const times = { firstSeenAt: '', lastSeenAt: '', count: 1 };
-  const entity = path && { project: 'default', path };
-  return { warnings: [{ uuid: 'u', location: 'b', project: '', kind, status: 'new', message: 'why', entity, ...times }] };
-};
 const failure = (type: MemberFacts['failures'][number]['type']): ClusterFacts =>
   onB({ failures: [{ type, project: 'shop', name: 'x', reason: 'why', revision: 1 }] });
 const overdue = (poolName?: string): ClusterFacts =>
@@ -73,10 +30,6 @@ const overdue = (poolName?: string): ClusterFacts =>
 
 const backedUp = (facts: Partial<BackupFacts>): ClusterFacts =>
   cluster({ repositoryBackups: { jobs: [], repositories: [], uncovered: [], ...facts } });
-const job = (more: Partial<ScheduledJob>): ScheduledJob => ({
-  ...{ repository: 'r', type: 'container', project: 'shop', name: 'x', pool: '', member: 'b' },
-  ...{ problem: '', error: '', isOverdue: false, succeededMs: NOW - DAY, ...more },
-});
 const ofRepository = (['server', 'prune', 'verify'] as const).map((type) => job({ type, project: '', name: '', member: '', error: 'why' }));
 
 const onEtcd = (etcd: Partial<MemberFacts['etcd']>, problem?: string): ClusterFacts =>

@@ -1,7 +1,7 @@
-import type { HealthFinding, HealthReport } from '@incus/api/cluster/health.js';
+import type { HealthFinding, HealthNote, HealthReport } from '@incus/api/cluster/health.js';
 import { backups } from './checks/backups.js';
-import { type Check, isOutdated, rendered } from './checks/check.js';
 import { ends } from './checks/ends.js';
+import { type Check, isOutdated, type Notes, rendered, renderedNote } from './checks/check.js';
 import { expiry } from './checks/credentials.js';
 import { helpers, restarts } from './checks/helpers.js';
 import { etcdQuota, hardware, unrepaired } from './checks/host.js';
@@ -15,11 +15,14 @@ import { replication } from './checks/replication.js';
 import { disks, pools } from './checks/storage.js';
 import { hasFailed } from './facts/backup-facts.js';
 import type { ClusterFacts } from './facts/cluster-facts.js';
-import { lastingWarnings, warnings } from './checks/warnings.js';
+import { differences, lastingWarnings, minorWarnings, warnings } from './checks/warnings.js';
 import { links } from './checks/links.js';
 import { addresses, targets } from './checks/listeners.js';
 import { size } from './checks/size.js';
-import { routes } from './checks/routes.js';
+import { failedRoutes, routeNotes, routes } from './checks/routes.js';
+import { doctorErrors, doctorWarnings } from './checks/doctor.js';
+import { failoverNotes, incompleteBackups, restoreNotes } from './checks/protection-gaps.js';
+import { interruptedStacks, partlyStoppedStacks } from './checks/stacks.js';
 
 /** By the names that findings carry, in the order in which they are shown. A new check needs a row in `docs/clusters/health.md`. */
 const CHECKS: Readonly<Record<string, Check>> = {
@@ -57,8 +60,27 @@ const CHECKS: Readonly<Record<string, Check>> = {
   warning: warnings,
 };
 
+/** Problems of other commands that release 0.4.0 did not report. With `health.basic_status` they are notes (decision 148). */
+const INCLUDED: Readonly<Record<string, Check>> = {
+  doctor: doctorErrors,
+  route: failedRoutes,
+  stack: interruptedStacks,
+  restore: incompleteBackups,
+  warning: differences,
+};
+
+/** Gaps that other commands show, and that may be the operator's choice. */
+const NOTES: Readonly<Record<string, Notes>> = {
+  failover: failoverNotes,
+  restore: restoreNotes,
+  route: routeNotes,
+  stack: partlyStoppedStacks,
+  doctor: doctorWarnings,
+  warning: minorWarnings,
+};
+
 /** These would mislead on a member that has missed a failover. */
-const NEED_CURRENT_DATA: ReadonlySet<string> = new Set(['address', 'target', 'replication', 'failover']);
+const NEED_CURRENT_DATA: ReadonlySet<string> = new Set(['address', 'target', 'replication', 'failover', 'stack']);
 
 /** A dead pool can stop thousands of instances. */
 export const FINDINGS_PER_CHECK = 100;
@@ -66,17 +88,15 @@ export const FINDINGS_PER_CHECK = 100;
 /** Computes the report from the facts alone. */
 export function judge(facts: ClusterFacts): HealthReport {
   const isStale = facts.members.some((member) => member.name === facts.self && isOutdated(member));
-  const checks = Object.entries(CHECKS).filter(([name]) => !isStale || !NEED_CURRENT_DATA.has(name));
+  const usable = <Judge>(table: Readonly<Record<string, Judge>>): [string, Judge][] =>
+    Object.entries(table).filter(([name]) => !isStale || !NEED_CURRENT_DATA.has(name));
+  const checks = [...usable(CHECKS), ...(facts.hasBasicStatus ? [] : usable(INCLUDED))];
+  const noted: [string, Notes][] = [...(facts.hasBasicStatus ? usable(INCLUDED) : []), ...usable(NOTES)];
   const present = withoutRepeatedWarnings(checks.flatMap(([name, check]) => findingsOf(name, check, facts)));
   const all = [...present, ...findingsOf('warning', lastingWarnings, facts)].sort(
     (a, b) => Number(b.severity === 'critical') - Number(a.severity === 'critical'),
   );
-  const counts = new Map<string, number>();
-  const findings = all.filter(({ check }) => {
-    const before = counts.get(check) ?? 0;
-    counts.set(check, before + 1);
-    return before < FINDINGS_PER_CHECK;
-  });
+  const findings = firstOfEachCheck(all);
   const jobs = facts.repositoryBackups.jobs.filter(({ type }) => type !== 'prune' && type !== 'verify');
   const schedules = facts.members.flatMap(({ answer }) => (answer.kind === 'facts' ? [answer.facts.snapshots] : []));
   return {
@@ -98,7 +118,17 @@ export function judge(facts: ClusterFacts): HealthReport {
     },
     findings,
     omitted_findings: all.length - findings.length,
+    notes: firstOfEachCheck(noted.flatMap(([name, notes]) => notes(facts).map((note) => renderedNote(name, note)))),
   };
+}
+
+function firstOfEachCheck<Entry extends HealthNote>(all: readonly Entry[]): Entry[] {
+  const counts = new Map<string, number>();
+  return all.filter(({ check }) => {
+    const before = counts.get(check) ?? 0;
+    counts.set(check, before + 1);
+    return before < FINDINGS_PER_CHECK;
+  });
 }
 
 const findingsOf = (name: string, check: Check, facts: ClusterFacts): HealthFinding[] =>

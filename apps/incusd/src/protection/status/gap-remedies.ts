@@ -42,23 +42,50 @@ export const FAILOVER_REMEDIES: Readonly<Record<FailoverGap, (object: Protection
   'pool-stalled': (object) => ({ x_actions: [CHECK_MEMBERS, atInstance('Start the replica', 'replication failover', object)] }),
 };
 
+/** Why a restore from a repository would not bring everything back. Health says in `protection-gaps.ts` how it reports each. */
+export type RestoreGap =
+  | 'repository-unavailable'
+  | 'not-restorable'
+  | 'backup-incomplete'
+  | 'backup-overdue'
+  | 'drill-failed'
+  | 'host-path-left-out'
+  | 'volume-left-out';
+
+/** The worst one. @param isSilent The repository cannot be read. */
+export function restoreGapOf(restore: RestoreProtection, isSilent: boolean): RestoreGap | undefined {
+  const { restorable_to, problem, overdue, drill_error, left_out } = restore;
+  if (isSilent) return 'repository-unavailable';
+  if (problem !== '') return restorable_to === null ? 'not-restorable' : 'backup-incomplete';
+  if (overdue) return 'backup-overdue';
+  if (drill_error !== '') return 'drill-failed';
+  if (left_out.length === 0) return undefined;
+  return left_out.some((one) => one.startsWith('/')) ? 'host-path-left-out' : 'volume-left-out';
+}
+
 function restoreRemedy(object: Protection, restore: RestoreProtection, isSilent: boolean): Remedy {
-  const { repository, restorable_to, problem, overdue, drill_error, left_out } = restore;
   const { type, name, project, location } = object;
-  if (isSilent) {
-    const [command, entity_url] = [incus('backup list', [repository], { project }), link('default', 'x-backup-repositories', repository)];
-    return { x_code: 'repository-unavailable', x_actions: [{ label: 'Check the repository', command, entity_url }] };
+  const { repository } = restore;
+  const x_code = restoreGapOf(restore, isSilent);
+  switch (x_code) {
+    case undefined:
+      return {};
+    case 'repository-unavailable': {
+      const [command, entity_url] = [incus('backup list', [repository], { project }), link('default', 'x-backup-repositories', repository)];
+      return { x_code, x_actions: [{ label: 'Check the repository', command, entity_url }] };
+    }
+    case 'drill-failed':
+      return { x_code, x_actions: [runDrill(repository, object)] };
+    case 'host-path-left-out':
+      return { x_code, x_actions: [atInstance('Set source.backup on its disks', 'config edit', object)] };
+    case 'volume-left-out': {
+      const command = incus('config set', [name, 'backups.volumes=attached'], { project });
+      const include = { ...edit(object), label: 'Include its volumes in the next backups', command };
+      return { x_code, x_field: 'config.backups.volumes', x_actions: [include] };
+    }
+    default:
+      return { x_code, x_actions: [backUp(repository, type, object, location)] };
   }
-  const x_actions = [backUp(repository, type, object, location)];
-  if (problem !== '') return { x_code: restorable_to === null ? 'not-restorable' : 'backup-incomplete', x_actions };
-  if (overdue) return { x_code: 'backup-overdue', x_actions };
-  if (drill_error !== '') return { x_code: 'drill-failed', x_actions: [runDrill(repository, object)] };
-  if (left_out.length === 0) return {};
-  if (left_out.some((one) => one.startsWith('/')))
-    return { x_code: 'host-path-left-out', x_actions: [atInstance('Set source.backup on its disks', 'config edit', object)] };
-  const command = incus('config set', [name, 'backups.volumes=attached'], { project });
-  const include = { ...edit(object), label: 'Include its volumes in the next backups', command };
-  return { x_code: 'volume-left-out', x_field: 'config.backups.volumes', x_actions: [include] };
 }
 
 function noBackup({ type, project, pool, name, location: target }: Protection): Remedy {

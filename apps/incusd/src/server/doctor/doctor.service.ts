@@ -1,13 +1,14 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { HostCheck } from '@incus/api/host/doctor.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { notFound } from '@incus/base/fault.js';
+import { messageOf, notFound } from '@incus/base/fault.js';
+import { within } from '@incus/base/within.js';
 import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import { hasEgressLists } from '@incus/db/repositories/networks/egress.repository.js';
 import { globalConfigNow, serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { runProbes } from '@incus/drivers/host/checks/host-check.js';
+import { type Probes, runProbes } from '@incus/drivers/host/checks/host-check.js';
 import { checkVmHost } from '@incus/drivers/instance/qemu/qemu-checks.js';
 import { Settings } from '../../core/config/settings.js';
 import { machineNeeds } from '../../instances/core/vm-requirements.js';
@@ -25,10 +26,26 @@ import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.r
 
 const AREAS = ['containers', 'vms', 'networks', 'storage'] as const;
 const NOT_NEEDED = { name: 'witness', status: 'ok', detail: 'Not needed: this member is a witness', advice: '' } as const;
+/** A run starts dozens of programs, and their results change only with the host's packages. */
+const KEPT_MS = 3_600_000;
+/** The daemon watches other firewalls by itself, and stores a warning. */
+const WATCHED = 'forwarding';
+
+/** Health must answer also if doctor cannot. */
+const failedRun = (error: unknown): HostCheck => ({
+  area: 'containers',
+  name: 'doctor',
+  status: 'error',
+  detail: messageOf(error),
+  advice: '',
+});
 
 /** Looks at this member's host again for every request, so that a package shows as soon as it is installed. */
 @Injectable()
 export class DoctorService {
+  private last: { readonly problems: readonly HostCheck[]; readonly atMs: number } | undefined;
+  private running: Promise<unknown> | undefined;
+
   constructor(
     @Settings private readonly settings: Settings,
     @StoreOf private readonly store: Store,
@@ -37,8 +54,32 @@ export class DoctorService {
     @StorageFacts private readonly storage: StorageFacts,
   ) {}
 
-  async checks(): Promise<HostCheck[]> {
-    if (this.thisMember.isWitness) return AREAS.map((area) => ({ area, ...NOT_NEEDED }));
+  checks(): Promise<HostCheck[]> {
+    return this.run(networkProbes(this.firewalls));
+  }
+
+  /**
+   * For health: the checks of the last run that were not `ok`. It begins a new run if that one is old.
+   * @returns Undefined until the first run has ended.
+   */
+  async recentProblems(patienceMs: number): Promise<readonly HostCheck[] | undefined> {
+    if (this.running === undefined && performance.now() - (this.last?.atMs ?? Number.NEGATIVE_INFINITY) > KEPT_MS) {
+      const probes = Object.entries(networkProbes(this.firewalls)).filter(([name]) => name !== WATCHED);
+      this.running = this.run(Object.fromEntries(probes))
+        .catch((error: unknown) => (this.last = { problems: [failedRun(error)], atMs: performance.now() }))
+        .finally(() => (this.running = undefined));
+      await within(patienceMs, this.running);
+    }
+    return this.last?.problems;
+  }
+
+  private async run(ofNetworks: Probes): Promise<HostCheck[]> {
+    const checks = this.thisMember.isWitness ? AREAS.map((area) => ({ area, ...NOT_NEEDED })) : await this.probe(ofNetworks);
+    this.last = { problems: checks.filter(({ name, status }) => status !== 'ok' && name !== WATCHED), atMs: performance.now() };
+    return checks;
+  }
+
+  private async probe(ofNetworks: Probes): Promise<HostCheck[]> {
     const namesOf = (drivers: readonly { readonly name: string }[]): string[] => drivers.map(({ name }) => name);
     const server = serverConfigNow(this.store);
     const own = this.store.readNow((view) => listInstancesOfMember(view, this.thisMember.id));
@@ -47,7 +88,7 @@ export class DoctorService {
       runProbes('containers', formerDefaultProbes(globalConfigNow(this.store))),
       this.machineChecks(own.filter(({ type }) => type === 'virtual-machine')),
       runProbes('vms', vmSettingProbes(server)),
-      runProbes('networks', { ...networkProbes(this.firewalls), ...networkSettingProbes(server, this.store.readNow(hasEgressLists)) }),
+      runProbes('networks', { ...ofNetworks, ...networkSettingProbes(server, this.store.readNow(hasEgressLists)) }),
       runProbes('storage', storageProbes({ available: namesOf(this.storage.available()), used: namesOf(this.storage.used()) })),
       runProbes('storage', poolProbes(this.store.readNow((view) => listStoragePools(view, this.thisMember.id)))),
       runProbes('storage', this.store.readNow(listBackupRepositories).length === 0 ? {} : backupProbes(this.settings.paths.sidecar)),

@@ -1,7 +1,9 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import type { HealthReport } from '@incus/api/cluster/health.js';
 import type { Verification } from '@incus/api/server/verification.js';
 import { replicaDiskName } from '@incus/drivers/storage/layout/replica-names.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { until } from '../../../../../test/fixtures/until.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 
 let slice: DaemonSlice;
@@ -18,6 +20,19 @@ const verify = async (repair: boolean): Promise<string[]> =>
   (await slice.ok<Verification>('POST', '/1.0/x-verify', { repair })).discrepancies.map(
     (one) => `${one.status} ${one.object}: ${one.message}`,
   );
+
+test('health reports a difference until a later run finds none', async () => {
+  const isReported = async (): Promise<boolean> =>
+    (await slice.ok<HealthReport>('GET', '/1.0/x-health')).findings.some(({ message }) => message.includes('volume "odd"'));
+  const { driver, spec } = slice.get(PoolMounts).usable('pool');
+  const volume = { type: 'custom', diskName: 'default_odd' } as const;
+  await driver.volumes.create(spec, { ...volume, config: {} }, new AbortController().signal);
+  expect(await verify(false)).toHaveLength(1);
+  await until(isReported, 5000, 'the finding');
+  await driver.volumes.delete(spec, volume);
+  expect(await verify(false)).toEqual([]);
+  await until(async () => !(await isReported()), 5000, 'the end of the finding');
+});
 
 test('pools are compared with the database in both directions, and a repair deletes nothing', async () => {
   const volumes = '/1.0/storage-pools/pool/volumes/custom';

@@ -275,6 +275,8 @@ export function membersWarning(view: View, kind: WarningKind): Set<number> {
   return new Set(view.all<{ node_id: number }>(sql, WARNING_TYPES[kind].code, statusCode('resolved')).map((row) => row.node_id));
 }
 
+const OUTLAST_RESTARTS: readonly number[] = [WARNING_TYPES.guestCrashed.code, WARNING_TYPES.differencesFound.code];
+
 /** UUIDs of those that can be resolved. */
 export function openWarnings(view: View, wanted: Resolved, nowMs: number): string[] {
   const { nodeId, kind, entity, before } = wanted;
@@ -298,8 +300,8 @@ export function openWarnings(view: View, wanted: Resolved, nowMs: number): strin
         !isLastingWarning(warningKindOf(row.type_code)) &&
         (nodeId === undefined || row.node_id === nodeId) &&
         (entity === undefined || row.entity_type_code === WARNING_ENTITIES[entity.type]) &&
-        // A new daemon cannot find a crash again.
-        (before === undefined || row.type_code !== WARNING_TYPES.guestCrashed.code) &&
+        // A new daemon cannot find a crash again, and does not verify its host.
+        (before === undefined || !OUTLAST_RESTARTS.includes(row.type_code)) &&
         (before === undefined || row.last_seen_date < before || isFromFuture(Date.parse(row.last_seen_date), nowMs)),
     )
     .map((row) => row.uuid);

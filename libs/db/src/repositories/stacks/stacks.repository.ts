@@ -133,6 +133,10 @@ export const findStack = (view: View, project: string, name: string): StackRecor
 
 export const findStackById = (view: View, id: number): StackRecord | undefined => select(view, 's.id = ?', id)[0];
 
+/** Those whose update is under way, or was interrupted. */
+export const stacksWithOpenUpdate = (view: View): StackRecord[] =>
+  select(view, `instr(s.checkpoints, '"open":') > 0`).filter(({ checkpoints }) => checkpoints.open !== undefined);
+
 /** The stacks whose rollback has begun to replace host paths of this member, and has not finished that. */
 export const stacksRestoringOn = (view: View, nodeId: number): StackRecord[] =>
   select(view, `instr(s.checkpoints, '"restoring":') > 0`).filter(

@@ -77,6 +77,7 @@ export const SERVER_LABELS: Labels = {
   'core.trust_ca_certificates': 'Trust certificates of the CA',
   'egress.internal_names': 'Internal names for egress',
   'egress.nameservers': 'DNS servers for egress',
+  'health.basic_status': 'Health has the status of release 0.4.0',
   'images.auto_update_cached': 'Update cached images',
   'images.auto_update_interval': 'Interval of image updates',
   'images.catalog_server': 'Image server',

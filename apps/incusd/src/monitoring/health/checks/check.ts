@@ -1,4 +1,4 @@
-import type { HealthFinding } from '@incus/api/cluster/health.js';
+import type { HealthFinding, HealthNote } from '@incus/api/cluster/health.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { remedyIn } from '@incus/base/remedy.js';
 import { DEFAULT_PROJECT } from '../../../core/access/caller.js';
@@ -10,23 +10,56 @@ export { incus } from '../../../protection/status/mending-actions.js';
 
 export interface Finding
   extends Pick<HealthFinding, 'severity' | 'message' | 'advice' | 'x_field'>,
-    Partial<Pick<HealthFinding, 'member' | 'entity_url'>> {
+    Partial<Pick<HealthFinding, 'member' | 'entity_url' | 'protection'>> {
   readonly x_code: string;
   /** Those that a client can offer as a button or link are actions. */
   readonly commands: readonly (string | Action)[];
 }
 
-/** As the API shows it. Where only work on a host helps, the advice is the action. */
+export type Note = Omit<Finding, 'severity'>;
+
+/** These findings put a failover or a restore at risk. */
+const OF_PROTECTION: ReadonlySet<string> = new Set([
+  'quorum',
+  'link',
+  'member',
+  'replication',
+  'failover',
+  'snapshot',
+  'backup',
+  'restore',
+]);
+
 export function rendered(check: string, finding: Finding): HealthFinding {
-  const { severity, member = '', entity_url = '', message, advice } = finding;
+  const isOfProtection = finding.protection === true || OF_PROTECTION.has(check);
+  return { ...renderedNote(check, finding), severity: finding.severity, ...(isOfProtection && { protection: true }) };
+}
+
+/** As the API shows it. Where only work on a host helps, the advice is the action. */
+export function renderedNote(check: string, finding: Note): HealthNote {
+  const { member = '', entity_url = '', message, advice } = finding;
   const commands = finding.commands.map((one) => (typeof one === 'string' ? one : one.command));
   const actions = finding.commands.filter((one) => typeof one !== 'string');
   const x_actions = actions.length > 0 ? actions : [{ label: advice, ...(commands.length === 1 && { command: commands[0] }) }];
-  return { check, severity, member, entity_url, message, advice, commands, ...remedyIn({ ...finding, x_actions }) };
+  return { check, member, entity_url, message, advice, commands, ...remedyIn({ ...finding, x_actions }) };
 }
 
 /** A pure function: it reads neither the clock nor the database. */
 export type Check = (facts: ClusterFacts) => Finding[];
+
+export type Notes = (facts: ClusterFacts) => Note[];
+
+/** In the order of their first items. */
+export function groupedBy<Item, Key>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, [Item, ...Item[]]> {
+  const groups = new Map<Key, [Item, ...Item[]]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [item]);
+    else group.push(item);
+  }
+  return groups;
+}
 
 /** A check of each member that has reported its facts. */
 export const ofEachMember =

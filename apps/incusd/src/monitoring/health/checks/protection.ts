@@ -6,15 +6,17 @@ import { markOffAdvice } from '../../../protection/healing/absent-owner.js';
 import { type Check, counted, type Finding, incus, named } from './check.js';
 import { type Action, backUp, backUpServer, markOff } from '../../../protection/status/mending-actions.js';
 
-const LIST: Action = { label: 'Show the gaps', command: incus('protection list --all-projects'), entity_url: '/1.0/x-protection' };
+export const LIST: Action = { label: 'Show the gaps', command: incus('protection list --all-projects'), entity_url: '/1.0/x-protection' };
 
-const urlOf = ({ type, project, pool, name }: Protection): string =>
+export const urlOf = ({ type, project, pool, name }: Protection): string =>
   type === 'instance'
     ? link(project, 'instances', name)
     : link(project, 'storage-pools', pool, ...(type === 'volume' ? ['volumes', 'custom'] : ['buckets']), name);
 
 const waitsForMember = ({ failover, location }: Protection): boolean =>
   failover.reason !== '' && failover.reason.includes(markOffAdvice(location));
+
+export const isHeldUp = (object: Protection): boolean => object.failover.status === 'blocked' || waitsForMember(object);
 
 /** One finding for the instances of a member that have the same obstacle. Missing copies have findings of their own, until they are needed. */
 export const failovers: Check = ({ protection, members }) => {
@@ -23,8 +25,7 @@ export const failovers: Check = ({ protection, members }) => {
   const groups = new Map<string, Protection[]>();
   for (const object of protection.objects) {
     const { type, location, failover } = object;
-    const isHeldUp = failover.status === 'blocked' || waitsForMember(object);
-    if (type !== 'instance' || !isHeldUp || (failover.reason === NO_COPY_YET && !isLost(location))) continue;
+    if (type !== 'instance' || !isHeldUp(object) || (failover.reason === NO_COPY_YET && !isLost(location))) continue;
     const key = `${location} ${failover.reason}`;
     const group = groups.get(key) ?? [];
     group.push(object);
@@ -56,7 +57,7 @@ export const failovers: Check = ({ protection, members }) => {
   });
 };
 
-const isUnrestorable = ({ restorable_to, problem }: RestoreProtection): boolean =>
+export const isUnrestorable = ({ restorable_to, problem }: RestoreProtection): boolean =>
   restorable_to === null && !problem.startsWith('It has no backup');
 
 /** What the repositories have, whatever the jobs remember. A job that has never succeeded has a finding of its own. */

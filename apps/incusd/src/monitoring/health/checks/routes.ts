@@ -1,16 +1,79 @@
-import type { Route } from '@incus/api/ingress/route.js';
+import type { Route, RouteCheck } from '@incus/api/ingress/route.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { link } from '../../../core/access/caller.js';
 import type { CertificateTrouble, RouteFacts } from '../facts/route-facts.js';
-import { type Check, counted, type Finding, incus, onHost, READ_LOG } from './check.js';
+import { type Check, counted, type Finding, groupedBy, incus, named, type Note, type Notes, onHost, READ_LOG } from './check.js';
 
 const CRITICAL_MS = 7 * 86_400_000;
 const LIST = 'incus route list --all-projects';
 
+type CheckName = keyof Route['checks'];
+
+/** How health reports each check of a route. `own`: {@link routes} has a finding for it. */
+const ROUTE_CHECKS: Readonly<Record<CheckName, 'own' | 'finding' | 'note'>> = {
+  request: 'own',
+  certificate: 'own',
+  proxy: 'finding',
+  backend: 'finding',
+  // Visitors may use a different resolver than the server.
+  dns: 'note',
+};
+
+interface Problem {
+  readonly route: Route;
+  readonly check: RouteCheck;
+}
+
+const problemsOf = (facts: RouteFacts | undefined, name: CheckName): Problem[] =>
+  (facts?.troubled ?? []).flatMap((route) => {
+    const check = route.checks[name];
+    return check?.status === 'failed' || check?.status === 'warning' ? [{ route, check }] : [];
+  });
+
+/** One for the routes that have the same problem, such as a stopped instance. */
+function reportsOf(
+  facts: RouteFacts | undefined,
+  way: 'finding' | 'note',
+  isKnown: (name: CheckName, check: RouteCheck) => boolean,
+): Note[] {
+  const names = (Object.keys(ROUTE_CHECKS) as CheckName[]).filter((name) => ROUTE_CHECKS[name] === way);
+  return names.flatMap((name) => {
+    const problems = problemsOf(facts, name).filter(({ check }) => !isKnown(name, check));
+    return [...groupedBy(problems, ({ route, check }) => `${name === 'proxy' ? '' : route.project} ${check.message}`)].map(
+      ([, [{ route, check }, ...more]]): Note => {
+        const instance = name === 'proxy' ? undefined : route.backends[0]?.instance;
+        const who = `Route ${named(route.name, route.project)}${more.length === 0 ? '' : ` and ${counted(more.length, 'other')}`}`;
+        const actions = check.x_actions ?? [];
+        return {
+          x_code: `route-${name}`,
+          ...(instance && { entity_url: link(route.project, 'instances', instance) }),
+          message: `${who}: ${check.message}`,
+          advice: actions[0]?.label ?? 'Fix the cause, or remove the route',
+          commands: [...actions.flatMap(({ command }) => command ?? []), incus('route show', [route.name], { project: route.project })],
+        };
+      },
+    );
+  });
+}
+
+/** A proxy that has failed, and a firewall that blocks it, have findings of their own. */
+export const failedRoutes: Check = ({ routes: facts, warnings }) => {
+  const hasProxyFinding = facts !== undefined && ofProxies(facts).length > 0;
+  const isKnown = (name: CheckName, check: RouteCheck): boolean =>
+    name === 'proxy' && (hasProxyFinding || warnings.some(({ message }) => message === check.message));
+  return reportsOf(facts, 'finding', isKnown).map((report) => ({ ...report, severity: 'warning' }));
+};
+
+export const routeNotes: Notes = ({ routes: facts }) => reportsOf(facts, 'note', () => false);
+
 export const routes: Check = ({ routes: facts, nowMs }) =>
   facts === undefined
     ? []
-    : [...ofProxies(facts), ...facts.certificates.map((one) => ofCertificate(one, nowMs)), ...(facts.unanswered ?? []).map(ofRequest)];
+    : [
+        ...ofProxies(facts),
+        ...facts.certificates.map((one) => ofCertificate(one, nowMs)),
+        ...problemsOf(facts, 'request').map(({ route }) => ofRequest(route)),
+      ];
 
 function ofProxies({ hosts, proxies }: RouteFacts): Finding[] {
   if (proxies === undefined) return hosts === 0 ? [] : [proxyOff(hosts)];

@@ -8,6 +8,7 @@ import type { RecentProtection } from '../../../protection/status/protection.ser
 import type { BackupFacts } from './backup-facts.js';
 import type { ListenerFacts } from './listener-facts.js';
 import type { RouteFacts } from './route-facts.js';
+import type { StackFacts } from './stack-facts.js';
 
 export type Answer =
   | { readonly kind: 'facts'; readonly facts: MemberFacts; readonly askedMs: number; readonly answeredMs: number }
@@ -78,6 +79,9 @@ export interface ClusterFacts {
   readonly breaches: readonly Breach[];
   readonly listeners?: readonly ListenerFacts[];
   readonly routes?: RouteFacts;
+  readonly stacks?: StackFacts;
+  /** The setting `health.basic_status`. */
+  readonly hasBasicStatus?: boolean;
   readonly credentials: readonly Credential[];
   readonly notificationTargets?: readonly { readonly name: string; readonly error: string }[];
   /** Those that are neither acknowledged nor resolved. */

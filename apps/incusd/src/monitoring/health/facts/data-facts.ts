@@ -6,8 +6,9 @@ import { ProtectionService } from '../../../protection/status/protection.service
 import type { ClusterFacts } from './cluster-facts.js';
 import { KeptBackupFacts } from './kept-backup-facts.js';
 import { ReplicaFacts } from './replica-facts.js';
+import { StackFactsReader } from './stack-facts.js';
 
-/** Gathers how the data of the whole cluster is protected: by failovers, replicas and backups. */
+/** Gathers how the data of the whole cluster is protected: by failovers, replicas and backups. Also the state of its stacks. */
 @Injectable()
 export class DataFacts {
   private readonly replicas: ReplicaFacts;
@@ -17,17 +18,19 @@ export class DataFacts {
     @StoreOf store: Store,
     @Inject(ClusterInstances) private readonly instances: ClusterInstances,
     @Inject(ProtectionService) private readonly protection: ProtectionService,
+    @Inject(StackFactsReader) private readonly stacks: StackFactsReader,
   ) {
     this.replicas = new ReplicaFacts(store, instances);
     this.backups = new KeptBackupFacts(store, instances);
   }
 
-  async read(): Promise<Pick<ClusterFacts, 'protection' | 'replication' | 'repositoryBackups' | 'unread'>> {
-    const [protection, replication, repositoryBackups] = await Promise.all([
+  async read(): Promise<Pick<ClusterFacts, 'protection' | 'replication' | 'repositoryBackups' | 'stacks' | 'unread'>> {
+    const [protection, replication, repositoryBackups, stacks] = await Promise.all([
       this.protection.recent(),
       this.replicas.read(),
       this.backups.read(),
+      this.stacks.read(),
     ]);
-    return { protection, replication, repositoryBackups, unread: this.instances.unread() };
+    return { protection, replication, repositoryBackups, stacks, unread: this.instances.unread() };
   }
 }

@@ -6,6 +6,7 @@ import { smartProbes } from '@incus/drivers/host/disks/smart.js';
 import { DiskProbes } from '@incus/drivers/host/disks/disk-probes.js';
 import { zfsProbes } from '@incus/drivers/host/disks/zfs-errors.js';
 import { Settings } from '../../../core/config/settings.js';
+import { DoctorService } from '../../../server/doctor/doctor.service.js';
 import { HostWatch } from '../../../server/host-state/host-watch.js';
 import { Loop } from '../../../core/loop.js';
 import type { HostFacts } from '../../../core/member/member-facts.js';
@@ -14,7 +15,7 @@ import { PROBE_MS } from './patience.js';
 /** SMART commands can stall a disk's queue, and their results change slowly. */
 const SMART_MS = 10 * 60_000;
 
-/** Gathers the state of this host's disks and of its repairs. It works only when asked. */
+/** Gathers the state of this host's disks, repairs and programs. It works only when asked. */
 @Injectable()
 export class HostFactsReader {
   private readonly smart = new DiskProbes('smart');
@@ -33,17 +34,22 @@ export class HostFactsReader {
   constructor(
     @Settings private readonly settings: Settings,
     @Inject(HostWatch) private readonly watch: HostWatch,
+    @Inject(DoctorService) private readonly doctor: DoctorService,
   ) {}
 
   /** If the disks answer too late, their results are in the next report. */
   async read(): Promise<HostFacts> {
     if (this.settings.fake) return { unrepaired: [], disks: [] };
+    const [ofDisks, doctor] = await Promise.all([this.readDisks(), this.doctor.recentProblems(PROBE_MS)]);
+    return { unrepaired: this.watch.unrepaired, ...ofDisks, doctor };
+  }
+
+  private async readDisks(): Promise<Pick<HostFacts, 'disks' | 'smartFailure'>> {
     if (performance.now() - this.smartAtMs > SMART_MS) {
       this.smartAtMs = performance.now();
       await within(PROBE_MS, Promise.all([this.smartReads.now(), zfsProbes().then((probes) => this.zfs.run(probes))]));
     }
     return {
-      unrepaired: this.watch.unrepaired,
       disks: [...(await arrayFaults()), ...this.zfs.faults, ...this.smart.faults],
       smartFailure: this.smartFailure,
     };

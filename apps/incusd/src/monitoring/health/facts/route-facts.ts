@@ -24,8 +24,8 @@ export interface RouteFacts {
   /** Undefined while the proxy is off. */
   readonly proxies?: readonly (Pick<ProxyRecord, 'error' | 'refusedHosts'> & { readonly member: string })[];
   readonly certificates: readonly CertificateTrouble[];
-  /** Those for which a real request has failed. */
-  readonly unanswered?: readonly Route[];
+  /** Some of those whose status is not `ok`. */
+  readonly troubled?: readonly Route[];
 }
 
 export function routeFacts(store: Store, index: RouteIndex, routes: RoutesService, nowMs: number): Promise<RouteFacts> {
@@ -33,7 +33,7 @@ export function routeFacts(store: Store, index: RouteIndex, routes: RoutesServic
     if (ingressSettings(serverConfigNow(store)) === undefined) return { hosts: rows.hostCount, certificates: [] };
     const read = new SlicedRead(store);
     const certificates = await read.collect([...rows.hosts()], (view, hosts) => troublesOf(view, rows, hosts, nowMs), LIGHT_SLICE);
-    return { hosts: rows.hostCount, proxies: read.now(proxiesOf), certificates, unanswered: await routes.troubles() };
+    return { hosts: rows.hostCount, proxies: read.now(proxiesOf), certificates, troubled: await routes.troubles() };
   });
 }
 
