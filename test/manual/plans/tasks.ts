@@ -18,6 +18,9 @@ const TWO_LANS = `machine router
 const reaches = (machine: string, instance: string): string =>
   `eventually 'ip=$(incus list ${instance} -f csv -c 4 | grep -o "^192.168.[0-9.]*") && on ${machine} "ping -c1 -W1 $ip"'`;
 
+/** It needs 40 MiB for a moment. */
+const GREEDY = "sh -c 'dd if=/dev/zero of=/dev/zero bs=40M count=1 || exit; echo loaded; exec sleep 600'";
+
 /** The README and the pages of `docs/tasks`. */
 export const TASK_PLANS: Readonly<Record<string, Plan>> = {
   'README.md': {
@@ -47,6 +50,17 @@ export const TASK_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus restart db', after: reaches('router', 'db') },
       { at: 'incus config get', after: 'incus exec web -- ip link show eth0 | has $(<$OUTPUT)' },
       { at: 'incus launch images:debian/12 files', after: reaches('one', 'files') },
+    ],
+  },
+  'docs/tasks/why-is-it-down.md': {
+    setup: `minimal_server; ${IMPORT_APP} --alias app; incus launch debian old; incus delete --force old
+      incus launch app web -c limits.memory=32MiB -c limits.memory.swap=false -c oci.entrypoint="${GREEDY}"
+      eventually 'incus list web -f csv -c s | has STOPPED'`,
+    steps: [
+      { at: 'incus list', after: 'has "Out of memory" <$OUTPUT' },
+      { at: 'incus info web', after: 'has "limits.memory=64MiB" <$OUTPUT' },
+      { at: 'incus start', after: "eventually 'incus logs web | has loaded'" },
+      { at: 'incus info old', after: 'has "Deleted by unix/" <$OUTPUT' },
     ],
   },
   'docs/tasks/share-a-project.md': {

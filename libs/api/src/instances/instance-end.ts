@@ -72,3 +72,11 @@ export interface InstanceEnds {
   /** The last console output before the newest failure. Absent for a caller who may not read the console. */
   output?: string;
 }
+
+/** Empty outside a series of automatic restarts. */
+export function restartsText({ action, restarts }: EndFacts): string {
+  if (restarts === 0) return '';
+  return action === 'restart' ? `automatic restart ${restarts}` : `after ${restarts} automatic restart${restarts === 1 ? '' : 's'}`;
+}
+
+export const withRestarts = (text: string, end: EndFacts): string => (end.restarts === 0 ? text : `${text} (${restartsText(end)})`);

@@ -7,12 +7,14 @@ export const HEALTH_NAMES: Readonly<Record<InstanceHealth['status'], string>> = 
   unhealthy: 'Unhealthy',
 };
 
-/** Health says more than `Running`, and less than `Frozen` or `Error`. */
+/** Health says more than `Running`, and less than `Frozen` or `Error`. A failure says more than `Stopped`. */
 export function shownStatus({
   status,
   health,
   stateful,
-}: Pick<InstanceSummary, 'status' | 'health'> & { readonly stateful?: boolean }): string {
+  failure,
+}: Pick<InstanceSummary, 'status' | 'health' | 'failure'> & { readonly stateful?: boolean }): string {
+  if (failure !== undefined) return failure;
   if (status === 'Stopped' && stateful === true) return 'Hibernated';
   return health !== undefined && (status === 'Running' || status === 'Ready') ? HEALTH_NAMES[health] : status;
 }

@@ -11,6 +11,7 @@ import { Card, Page } from '../../ui/page.js';
 import { Table } from '../../ui/table.js';
 import { Facts, None, Status, Time } from '../../ui/values.js';
 import { ObjectPage, Sections } from '../objects/object-page.js';
+import { FailedServices, ServiceStatus } from './service-ends.js';
 import { StackBackups } from './stack-backups.js';
 import { StackFailover } from './stack-failover.js';
 import { StackLogs } from './stack-logs.js';
@@ -42,6 +43,7 @@ export function StackPage(): ReactNode {
               again to keep the present data.
             </Notice>
           )}
+          <FailedServices stack={stack} />
           {stack.proxy_off && <ProxyOffNotice isOff />}
           <Sections
             base={path`/stacks/${name}`}
@@ -93,7 +95,7 @@ function Services({ stack }: { readonly stack: Stack }): ReactNode {
                 </>
               ),
             },
-            { title: 'Status', cell: ({ status }) => <Status status={status} tone={status === 'Failed' ? 'bad' : undefined} /> },
+            { title: 'Status', cell: (service) => <ServiceStatus service={service} /> },
             { title: 'Health', cell: ({ health }) => (health === '' ? <None /> : <Status status={capitalised(health)} />) },
             isClustered && { title: 'Member', isMinor: true, cell: ({ location }) => location },
             { title: 'Ports', cell: (service) => <Ports services={[service]} /> },

@@ -4,6 +4,7 @@ import type { Stack, StackService } from '@incus/api/server/stack.js';
 import { useMembers, useSession } from '../../api/session.js';
 import { None, Status, type Tone } from '../../ui/values.js';
 import { publishedPort } from './published-port.js';
+import { failureOf } from './service-ends.js';
 import './stacks.css';
 
 const TONES: Readonly<Record<Stack['status'], Tone>> = {
@@ -15,7 +16,10 @@ const TONES: Readonly<Record<Stack['status'], Tone>> = {
   Interrupted: 'bad',
 };
 
-export const StackStatus = ({ stack: { status } }: { readonly stack: Stack }): ReactNode => <Status status={status} tone={TONES[status]} />;
+export function StackStatus({ stack: { status, services } }: { readonly stack: Stack }): ReactNode {
+  const hasFailed = status === 'Stopped' && services.some(failureOf);
+  return hasFailed ? <Status status="Failed" tone="bad" /> : <Status status={status} tone={TONES[status]} />;
+}
 
 /** The published ports, as links where a browser can open them. */
 export function Ports({ services }: { readonly services: readonly Pick<StackService, 'ports' | 'location'>[] }): ReactNode {

@@ -67,7 +67,7 @@ function remedyOf(end: EndFacts, instance: InstanceRecord): Remedy {
     const advice = isService ? 'Raise limits.memory now, and mem_limit in the Compose file so that it lasts' : 'Raise limits.memory';
     return { advice, command: incus('config', 'set', name, `limits.memory=${limit}`), raised_limit: limit };
   }
-  if (end.memory_limit !== undefined) return { advice: 'The limit has been changed since' };
+  if (end.memory_limit !== undefined) return { advice: 'The limit has been changed since then' };
   if (end.oom_kills !== undefined) return { advice: 'Free memory on the host, or set limits.memory on its instances' };
   if (end.reason === 'restart-abandoned')
     return { advice: 'Start it. If that fails, the error names the cause', command: incus('start', name) };

@@ -26,13 +26,13 @@ const OUTPUT_MS = 2_000;
 /** The guest's text is shown on terminals. */
 export function lastLines(text: string): string {
   const plain = stripVTControlCharacters(text.slice(-4 * OUTPUT_CHARACTERS)).replace(/[^\P{Cc}\n\t]/gu, '');
-  return plain
+  const lines = plain
+    .replace(/^\s*\n/, '')
     .trimEnd()
-    .split('\n')
-    .slice(-OUTPUT_LINES)
-    .join('\n')
-    .slice(-OUTPUT_CHARACTERS)
-    .replace(/\p{Cs}/u, '');
+    .split('\n');
+  const last = lines.slice(-OUTPUT_LINES).join('\n');
+  // The cut may split a surrogate pair.
+  return last.slice(-OUTPUT_CHARACTERS).replace(/\p{Cs}/u, '');
 }
 
 /** Every guest that has ended is released here, and none without a cause. */

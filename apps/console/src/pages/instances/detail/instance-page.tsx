@@ -28,6 +28,8 @@ import { OverviewTab } from './overview-tab.js';
 import { SnapshotsTab } from './snapshots-tab.js';
 import type { TabProps } from './tab.js';
 import { CopyInstance, MoveInstance, PublishInstance } from './transfer-dialogs.js';
+import { EndNotice } from '../end-notice.js';
+import { useFailure } from './stops-card.js';
 import { shownStatus } from '../health.js';
 import './instance-page.css';
 import { SERVICE_KEY } from '@incus/api/server/stack.js';
@@ -79,6 +81,7 @@ function Shown({ instance, may, tab }: TabProps & { readonly tab: string }): Rea
   const tabs = tabsOf(instance, may, hasReplication(useSession().server));
   const current = tabs.find(({ id, isHidden }) => id === tab && !isHidden);
   const isLost = useIsLost(instance);
+  const failure = useFailure(instance);
   const Content = isLost && NEED_MEMBER.includes(tab) ? NeedsMember : current?.Content;
   const [pending, setPending] = useState<PowerAction>();
   const action = useAction((kind: PowerAction) => power(instance, kind));
@@ -116,7 +119,7 @@ function Shown({ instance, may, tab }: TabProps & { readonly tab: string }): Rea
     <>
       <Badge>{typeName(instance.type)}</Badge>
       {instance.ephemeral && <Badge tone="warning">Ephemeral</Badge>}
-      <Status status={shownStatus(instance)} />
+      {failure ? <Status status={failure.summary} tone="bad" /> : <Status status={shownStatus(instance)} />}
       <StackLink instance={instance} />
     </>
   );
@@ -131,6 +134,7 @@ function Shown({ instance, may, tab }: TabProps & { readonly tab: string }): Rea
         }
       />
       {isLost && <LostNotice instance={instance} may={may} />}
+      {failure && <EndNotice instance={instance} end={failure} />}
       <LifetimeNotice instance={instance} may={may} />
       <Tabs base={instancePage(instance)} current={tab} tabs={tabs} />
       <Suspense fallback={<Loading />}>

@@ -21,6 +21,7 @@ import { HealthCard } from './health-card.js';
 import { useIsLost } from './lost-member.js';
 import { NotesCard } from './notes-card.js';
 import { PortsCard } from './ports-card.js';
+import { StopsCard } from './stops-card.js';
 import { limitsOf, type TabProps } from './tab.js';
 import { TodoNotices } from './todo-notices.js';
 import { RoutesCard } from '../../ingress/routes-card.js';
@@ -60,6 +61,7 @@ export function OverviewTab({ instance, may }: TabProps): ReactNode {
     Created: <Time value={instance.created_at} />,
   };
   const health = <HealthCard instance={instance} may={may} health={live?.x_health} />;
+  const stops = <StopsCard instance={instance} />;
   return (
     <>
       <Problem error={error} />
@@ -69,8 +71,10 @@ export function OverviewTab({ instance, may }: TabProps): ReactNode {
       <div className="with-aside">
         <div className="stack">
           {live?.x_health && health}
+          {!isRunning(instance) && stops}
           <UsageCharts url={appendQuery(path`/1.0/x-usage/instances/${name}`, { project })} />
           {(state !== undefined || !isRunning(instance)) && <Nics state={live} />}
+          {isRunning(instance) && stops}
           <EgressCard instance={instance} may={may} />
         </div>
         <div className="stack">

@@ -127,7 +127,11 @@ function useColumns(
   const isCrowded = hasExpiry && hasProjects && isClustered;
   const columns: (Column<InstanceSummary> | false)[] = [
     { title: 'Name', cell: (row) => <NameCell row={row} /> },
-    { title: 'Status', width: '120px', cell: (row) => <Status status={shownStatus(row)} /> },
+    {
+      title: 'Status',
+      width: '150px',
+      cell: (row) => <Status status={shownStatus(row)} tone={row.failure === undefined ? undefined : 'bad'} />,
+    },
     hasExpiry && EXPIRY_COLUMN,
     hasProjects && { title: 'Project', width: '11%', isMinor: true, cell: ({ project }) => project },
     isClustered && { title: 'Member', width: '11%', isMinor: true, cell: ({ location }) => location },
