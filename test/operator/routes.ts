@@ -51,6 +51,8 @@ export const ROUTES_WITHOUT_STEP: Readonly<Record<string, readonly string[]>> = 
     'POST /1.0/cluster/x-shutdown',
     'POST /1.0/cluster/members/{name}/x-mark-off',
   ],
+  'It is a step of the rounds with a protected stack': ['POST /1.0/x-tasks/empty-pool'],
+  'The rounds need all three members; tasks.test.ts retires one': ['POST /1.0/x-tasks/retire-member'],
   'They need a lost cluster or a second version': ['* /1.0/x-backup-recovery*', '* /1.0/x-upgrade/*'],
   'Operations end before the operator could name them; a kill interrupts them instead': ['DELETE /1.0/operations/{id}'],
 };

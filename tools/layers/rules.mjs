@@ -23,7 +23,8 @@ const orders = {
   'apps/console/src/pages':
     'login objects backups replication protection ingress stacks instances storage networks images profiles projects cluster access activity settings setup overview',
   'apps/incus/src': 'output config cli input completion ssh commands program quick',
-  'apps/incusd/src': 'core networks storage instances projects server identity cluster protection ingress stacks monitoring daemon',
+  'apps/incusd/src': 'core networks storage instances projects server identity cluster protection ingress stacks tasks monitoring daemon',
+  'apps/incusd/src/tasks': 'core pools members',
   'apps/incusd/src/ingress': 'core certificates proxy routes',
   'apps/incusd/src/core': 'config access member http events operations warnings changes workflows files web-pages',
   'apps/incusd/src/protection': 'backups replication healing floating status setup',

@@ -219,7 +219,8 @@ export const SUITES = [
   ),
   slow('release/instance-faults', release('kill-nine. stalled-routes. storage-drivers.'), [...INSTANCES, ...BACKUPS]),
   forRelease('imports', 'guest-import', INSTANCES, STORAGE, CLIENTS),
-  forRelease('journeys', 'journey-', CONSOLE, CLIENTS, daemon('stacks/ protection/')),
+  forRelease('journeys', 'journey-', CONSOLE, CLIENTS, daemon('stacks/ protection/ tasks/')),
+  slow('release/tasks', release('tasks.'), [...CLUSTER, ...STORAGE, ...daemon('tasks/ protection/replication/')]),
   forRelease('manual', 'manual.', ['README.md', 'docs/', 'test/manual/'], CLIENTS),
   forRelease(
     'networks',

@@ -76,6 +76,23 @@ export const TASK_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus project unshare', after: 'test -z "$(incus config trust list -f csv)"' },
     ],
   },
+  'docs/tasks/new-disk.md': {
+    setup: 'minimal_server; disk sdb; incus launch debian web; incus exec web -- touch /kept',
+    steps: [{ at: 'incus storage delete', after: 'incus list web -f csv -c sb | has RUNNING,fast; incus exec web -- ls /kept' }],
+  },
+  'docs/tasks/retire-a-server.md': {
+    setup: 'minimal_server; form_cluster two; add_members three; add_members four; incus launch debian web --target one',
+    steps: [
+      {
+        at: 'incus cluster retire one --dry-run',
+        on: ['two'],
+        before: `on one 'echo secret >password; incus backup repository create disk /srv/backups --password-file password'
+          (incus cluster retire one --yes 2>&1 || true) | has 'Only this server has backup repository'
+          incus backup repository delete disk`,
+      },
+      { at: 'incus cluster retire one --yes', after: 'incus list web -f csv -c sL | has "RUNNING,(two|three|four)"' },
+    ],
+  },
   'docs/tasks/nas-share.md': {
     setup: 'minimal_server; incus launch debian web',
     steps: [

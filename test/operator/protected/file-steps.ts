@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { LOCAL_POOLS } from '../world.js';
 import type { ProtectedStack, ProtectedSteps } from './protected-stack.js';
-import { type FileVolume, newVolume, withChange } from './stack-file.js';
+import { type FileVolume, newVolume, type StackFile, withChange } from './stack-file.js';
 
 const SERVICES_MAX = 4;
 
@@ -46,6 +46,17 @@ export const FILE_STEPS: ProtectedSteps = {
   'move a volume to a different pool': [
     3,
     (stack) => relocateVolume(stack, (volume) => ({ ...volume, pool: LOCAL_POOLS.find((one) => one !== volume.pool) ?? '' })),
+  ],
+  'empty the pools, and fill them again': [
+    0.5,
+    async (stack) => {
+      await stack.incus('storage empty default other --yes');
+      await stack.requireRunning();
+      await stack.incus('storage empty other default --yes');
+      const moved = (file: StackFile, service: StackFile[number]): StackFile =>
+        withChange(file, service, { volume: service.volume && { ...service.volume, pool: 'default' } });
+      await stack.apply(stack.file.reduce(moved, stack.file));
+    },
   ],
   'rename a volume of a stack': [2, (stack) => relocateVolume(stack, (volume) => ({ ...volume, name: stack.freshName() }))],
   'delete a service by hand': [3, (stack) => stack.incus(`delete --force ${stack.anyInstance}`).then(() => stack.apply())],

@@ -63,6 +63,7 @@ import { type TrustedClock, TrustedClockOf } from '../core/member/trusted-clock.
 import { NotificationsModule } from '../monitoring/notifications/notifications.module.js';
 import { StacksModule } from '../stacks/stacks.module.js';
 import { WorkflowsModule } from '../core/workflows/workflows.module.js';
+import { TasksModule } from '../tasks/tasks.module.js';
 
 /** What exists before the application does: made in `main.ts`, injected by name everywhere. */
 export interface Foundation {
@@ -154,6 +155,7 @@ export const FEATURES = [
   HostStateModule,
   RebootsModule,
   ProtectionModule,
+  TasksModule,
   ProxyModule,
   HealthModule,
   NotificationsModule,

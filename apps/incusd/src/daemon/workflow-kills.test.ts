@@ -77,10 +77,10 @@ const ADDED = { kind: 'instance', name: 'added', state: 'running', depends_on: [
 const AS_CREATED = { status: 'Running', instances: ['db 100'], volumes: [`${VOLUMES}/data`], hasCheckpoint: false, data: 'orders' };
 
 /**
- * For a move see `test/release/stack-workflows.test.ts`, for protection `setup.test.ts`, for sharing `shares.test.ts`, and for the restore
- * of a stack the test below.
+ * For a move see `test/release/stack-workflows.test.ts`, for protection `setup.test.ts`, for sharing `shares.test.ts`, and for the others
+ * the tests below.
  */
-const SCENARIOS: Record<Exclude<KindName, 'move' | 'stackRestore' | 'protection' | 'share'>, Scenario> = {
+const SCENARIOS: Record<Exclude<KindName, 'move' | 'stackRestore' | 'protection' | 'share' | 'task' | 'poolMove'>, Scenario> = {
   apply: {
     begin: () => apply('200'),
     expected: (step) => (['commit', 'prune', 'conclude'].includes(step) ? { instances: ['db 200'], hasCheckpoint: true } : {}),
@@ -173,6 +173,19 @@ test('a failed update ends whole after a crash at each step of its rollback', as
     await crashAfter(stepNamed('apply', name), failUpdate, 'undo');
     expect([name, await outcome()]).toEqual([name, AS_CREATED]);
   }
+});
+
+test('the stack runs again after a crash at each step of a move to a different pool, and the task then completes', async () => {
+  await slice.ok('POST', '/1.0/storage-pools', { name: 'fast', driver: 'dir' });
+  const empty = (): Promise<Answer> => slice.ask('POST', '/1.0/x-tasks/empty-pool', { pool: 'pool', target_pool: 'fast' });
+  for (const { name } of stepsOf('poolMove')) {
+    await crashAfter(stepNamed('poolMove', name), empty);
+    expect([name, (await slice.ok<Stack>('GET', STACK)).status]).toEqual([name, 'Running']);
+  }
+  await done(empty());
+  await slice.ok('DELETE', '/1.0/storage-pools/pool');
+  expect(Object.keys((await slice.ok<Instance>('GET', '/1.0/instances/db')).devices ?? {})).toEqual(['data']);
+  expect(readFileSync(table().replace('/pool/', '/fast/'), 'utf8')).toBe('orders');
 });
 
 test('the rows of updates and rollbacks name only the steps of release 0.4.0', () => {

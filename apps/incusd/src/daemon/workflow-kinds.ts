@@ -11,6 +11,8 @@ import type { WorkflowKind } from '../core/workflows/workflow-kind.js';
 import { StackRestores } from '../stacks/stack-restores.js';
 import { SetupWorkflow } from '../protection/setup/setup-workflow.js';
 import { ShareWorkflow } from '../identity/sharing/share-workflow.js';
+import { TaskRunner } from '../tasks/core/task-runner.js';
+import { GroupMoveWorkflow } from '../tasks/pools/group-move-workflow.js';
 
 export type KindName =
   | 'apply'
@@ -23,7 +25,9 @@ export type KindName =
   | 'import'
   | 'fork'
   | 'protection'
-  | 'share';
+  | 'share'
+  | 'task'
+  | 'poolMove';
 
 /** Every kind of workflow. `workflow-kills.test.ts` needs a scenario for each. */
 export const workflowKinds = (nest: { get<T>(service: Type<T>): T }): Record<KindName, WorkflowKind> => ({
@@ -38,4 +42,6 @@ export const workflowKinds = (nest: { get<T>(service: Type<T>): T }): Record<Kin
   fork: nest.get(ForkWorkflow).kind,
   protection: nest.get(SetupWorkflow).kind,
   share: nest.get(ShareWorkflow).kind,
+  task: nest.get(TaskRunner).kind,
+  poolMove: nest.get(GroupMoveWorkflow).kind,
 });

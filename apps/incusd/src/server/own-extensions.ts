@@ -132,6 +132,8 @@ export const OWN: readonly string[] = [
   'x_snapshot_counts',
   // `x-once` of `/1.0/metrics`.
   'x_metrics_once',
+  // `/1.0/x-tasks`.
+  'x_tasks',
   // `x-successor` in the removal of a cluster member.
   'x_member_successors',
   // `config` and `PATCH` of a stack, and `stack` of `/1.0/x-protection`.

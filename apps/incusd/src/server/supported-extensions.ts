@@ -30,6 +30,7 @@ export function supportedExtensions(gate?: Pick<VersionGate, 'has'>): readonly s
     ...unless('routeOptions', ['x_route_options']),
     ...unless('stackPolicy', ['x_stack_policy']),
     ...unless('sharing', ['x_project_sharing']),
+    ...unless('tasks', ['x_tasks']),
     ...unless('stacks', ['x_stacks']),
     ...unless('protectionSetup', ['x_protection_setup']),
     ...unless('backupSets', ['x_backup_sets']),

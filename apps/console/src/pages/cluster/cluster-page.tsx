@@ -18,7 +18,7 @@ import { HostTab, useHostTabs } from './host-tabs.js';
 import { aloneOf, isWell, useMemberList } from './hosts.js';
 import { AddMember, EnableClustering, JOIN_TOKENS } from './join-dialogs.js';
 import { useLoads } from './loads.js';
-import { maintenanceOf, removalOf } from './member-actions.js';
+import { maintenanceOf, removalOf, retirementOf } from './member-actions.js';
 import { HostStatus, MembersTable } from './members-table.js';
 import { OpenTokens } from './open-tokens.js';
 import { RebootMembers, rebootOf, RebootServer } from './reboot-dialogs.js';
@@ -128,7 +128,7 @@ function Members({
               cell: (host) => (
                 <Menu
                   label={`Actions for ${host.server_name}`}
-                  entries={[maintenanceOf(host), rebootOf(host), members.length > 1 && removalOf(host)]}
+                  entries={[maintenanceOf(host), rebootOf(host), ...(members.length > 1 ? [retirementOf(host), removalOf(host)] : [])]}
                 />
               ),
             },

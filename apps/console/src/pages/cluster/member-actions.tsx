@@ -1,4 +1,4 @@
-import { LogOut, Trash2, Undo2 } from 'lucide-react';
+import { DoorOpen, LogOut, Trash2, Undo2 } from 'lucide-react';
 import { type ReactNode, useState } from 'react';
 import type { ClusterNotices } from '@incus/api/cluster/cluster.js';
 import { appendQuery } from '@incus/client/calls.js';
@@ -16,6 +16,7 @@ import type { MenuEntry } from '../../ui/menu.js';
 import { Notice } from '../../ui/notice.js';
 import { Evacuate } from './evacuate.js';
 import { type Host, memberUrl } from './hosts.js';
+import { Retire } from './retire.js';
 
 /** Evacuate or restore, whichever the state of the member allows. */
 export function maintenanceOf(host: Host): MenuEntry | undefined {
@@ -30,6 +31,9 @@ export const restoreOf = (name: string): MenuEntry => ({
   icon: Undo2,
   onAction: () => openDialog(<Restore name={name} />),
 });
+
+export const retirementOf = (host: Host): MenuEntry | false =>
+  !isSilent(host) && { label: 'Retire', icon: DoorOpen, isDanger: true, onAction: () => openDialog(<Retire name={host.server_name} />) };
 
 export const removalOf = (host: Host): MenuEntry => ({
   label: 'Remove',
@@ -87,8 +91,7 @@ function Remove({ host }: { readonly host: Host }): ReactNode {
     >
       {!force && obstacle && (
         <Notice tone="warning">
-          {obstacle}{' '}
-          {isSilent(host) ? 'Start it first.' : host.status === 'Evacuated' ? 'Move or delete them first.' : 'Evacuate it first.'}
+          {obstacle} {isSilent(host) ? 'Start it first.' : 'Choose Retire instead, which moves everything to other servers first.'}
         </Notice>
       )}
       <Checkbox label="Force" hint="Only for a server that is broken or will not return." value={force} onChange={setForce} />

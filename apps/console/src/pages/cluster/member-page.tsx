@@ -21,7 +21,7 @@ import { HostOverview } from './host-overview.js';
 import { HostTab, useHostTabs } from './host-tabs.js';
 import { hostPage, isWell, memberUrl, rolesOf } from './hosts.js';
 import { InstanceRows } from './instance-rows.js';
-import { maintenanceOf, removalOf, restoreOf } from './member-actions.js';
+import { maintenanceOf, removalOf, restoreOf, retirementOf } from './member-actions.js';
 import { HostStatus } from './members-table.js';
 import { rebootOf } from './reboot-dialogs.js';
 import { RebootProgress } from './reboot-progress.js';
@@ -85,6 +85,7 @@ function Actions({ member }: { readonly member: ClusterMember }): ReactNode {
           member.status === 'Online' && !isSilent(member) && { ...restoreOf(name), label: 'Bring evacuated instances back' },
           { label: 'Rename', icon: Pencil, onAction: () => openDialog(rename) },
           rebootOf(member),
+          retirementOf(member),
           removalOf(member),
         ]}
       />

@@ -1,3 +1,4 @@
+import { ArrowRightLeft } from 'lucide-react';
 import type { ReactNode } from 'react';
 import { MEMBER_POOL_KEYS } from '@incus/api/storage/storage-pool.js';
 import { path } from '@incus/client/calls.js';
@@ -8,7 +9,8 @@ import { request } from '../../api/requests.js';
 import { useMay, useProjectUrl, useSession } from '../../api/session.js';
 import { incus } from '../../text/commands.js';
 import { entityOf } from '../../text/entities.js';
-import { ConfirmDialog } from '../../ui/dialog.js';
+import { Button } from '../../ui/button.js';
+import { ConfirmDialog, openDialog } from '../../ui/dialog.js';
 import { Loaded, Notice } from '../../ui/notice.js';
 import { Card, Page } from '../../ui/page.js';
 import { Badge, Status } from '../../ui/values.js';
@@ -21,6 +23,7 @@ import type { PoolProps } from './create-volume.js';
 import { PoolUsage } from './pool-usage.js';
 import type { Pool } from './storage.js';
 import { Volumes } from './volumes.js';
+import { EmptyPool } from './empty-pool.js';
 
 const PARENT = { title: 'Storage', to: '/storage' };
 
@@ -28,6 +31,7 @@ export function PoolPage(): ReactNode {
   const { pool: name, tab } = usePathParameters('pool', 'tab');
   const url = useProjectUrl()(path`/1.0/storage-pools/${name}`);
   const canEdit = useMay(`storage_pool/${name}`)('storage_pool', 'can_edit');
+  const isAdministrator = useMay()('server', 'can_edit');
   const abilities = usePoolAbilities(name);
   return (
     <ObjectPage title={name} parent={PARENT} query={useApi<Pool>(url)}>
@@ -44,7 +48,16 @@ export function PoolPage(): ReactNode {
               <Status status={pool.status} />
             </>
           }
-          actions={<ObjectMenu remove={canEdit && <DeletePool pool={pool} url={url} />} />}
+          actions={
+            <>
+              {isAdministrator && (
+                <Button icon={ArrowRightLeft} onClick={() => openDialog(<EmptyPool name={name} />)}>
+                  Empty
+                </Button>
+              )}
+              <ObjectMenu remove={canEdit && <DeletePool pool={pool} url={url} />} />
+            </>
+          }
         >
           <Loaded query={abilities}>
             {(can) => (
@@ -117,7 +130,7 @@ function DeletePool({ pool: { name, driver, used_by }, url }: { readonly pool: P
   if (users.length > 0)
     return (
       <InUse name={name} urls={users}>
-        To delete the pool, first move or delete its instances, volumes and buckets, and remove it from profiles.
+        To delete the pool, first choose Empty, which moves all of this to a different pool.
       </InUse>
     );
   return (

@@ -26,6 +26,7 @@ import { join } from './join.js';
 import { FILTER_HELP, filtered, remoteAndFilters } from '../objects/filters.js';
 import { markOff, shutdown } from './shutdown.js';
 import { lookAt } from '../../config/looking.js';
+import { retire } from './retire.js';
 
 const USAGE = '[<remote>:]<member>';
 
@@ -251,6 +252,7 @@ export const cluster = group({
     updateCertificate,
     evacuate,
     restore,
+    retire,
     reboot,
     shutdown,
     markOff,

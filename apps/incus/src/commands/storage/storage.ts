@@ -6,6 +6,7 @@ import { deleteVerb, editVerb, getVerb, setVerb, unsetVerb } from '../objects/ve
 import { bucket } from './bucket.js';
 import { info, list, show } from './pool.js';
 import { volume } from './volume.js';
+import { empty } from './empty.js';
 
 const KIND: ObjectKind = {
   noun: 'pool',
@@ -64,6 +65,7 @@ export const storage = group({
     create,
     deleteVerb(KIND, { title: 'Storage pool', several: 'continue' }),
     edit,
+    empty,
     getVerb(KIND),
     info,
     list,

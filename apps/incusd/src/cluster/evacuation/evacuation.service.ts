@@ -15,6 +15,7 @@ import { OperationsService } from '../../core/operations/operations.service.js';
 import { StoreOf } from '../../core/store.port.js';
 import { asMode, Evacuator } from './evacuator.js';
 import { patiently } from './patience.js';
+import { RETIREMENT } from './retirement-mode.js';
 
 /** `POST /1.0/cluster/members/{name}/state`: checks the request, and runs it as an operation on the member itself. One at a time. */
 @Injectable()
@@ -41,9 +42,18 @@ export class EvacuationService {
     const node = await this.store.read((view) => getNode(view, name));
     // Whoever asks gets here by way of the router, unless the member was renamed meanwhile.
     if (node.id !== this.thisMember.id) throw new Fault('unavailable', `This server is not member ${JSON.stringify(name)}`);
-    if (post.action === 'evacuate') return this.evacuate(caller, node, post.mode);
+    if (post.action === 'evacuate') return this.evacuate(caller, node, post.mode && asMode(post.mode));
     if (post.action === 'restore') return this.restore(caller, node, post.mode);
     throw invalid(`Unknown action ${JSON.stringify(post.action)}`);
+  }
+
+  /** Moves all instances off this member, as a part of `operation`. @throws Fault */
+  async retire(caller: Caller, operation: Operation): Promise<void> {
+    const node = await this.store.read((view) => getNode(view, this.thisMember.name));
+    this.claim();
+    await this.evacuator.evacuate(caller, node, RETIREMENT, operation, caller.signal).finally(() => {
+      this.isBusy = false;
+    });
   }
 
   /** What an evacuation would do, for people to look at. @throws Fault */
@@ -54,7 +64,7 @@ export class EvacuationService {
   }
 
   private async evacuate(caller: Caller | undefined, node: NodeRecord, mode: string): Promise<Operation> {
-    const { unsupported } = await this.evacuator.plan(node, asMode(mode), false);
+    const { unsupported } = await this.evacuator.plan(node, mode, false);
     if (unsupported[0] !== undefined)
       throw notImplemented(`${unsupported[0].what} (instance ${JSON.stringify(unsupported[0].instance.name)})`);
     return this.begin(caller, 'Evacuating cluster member', (operation, signal) =>
@@ -81,13 +91,17 @@ export class EvacuationService {
     await operation.done;
   }
 
+  private claim(): void {
+    if (this.isBusy) throw new Fault('conflict', 'The cluster member is already being evacuated or restored');
+    this.isBusy = true;
+  }
+
   private begin(
     caller: Caller | undefined,
     description: string,
     run: (operation: Operation, signal: AbortSignal) => Promise<void>,
   ): Operation {
-    if (this.isBusy) throw new Fault('conflict', 'The cluster member is already being evacuated or restored');
-    this.isBusy = true;
+    this.claim();
     return this.operations.begin(caller, {
       description,
       project: '',

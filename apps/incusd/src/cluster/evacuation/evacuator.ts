@@ -34,6 +34,7 @@ import { type InstanceResult, PlanRunner, type PlanWatcher } from './plan-runner
 import { untilUnfenced } from './fence-end.js';
 import { writeEach } from '../../core/batched-writes.js';
 import { RunDrain } from '../../instances/runs/run-drain.js';
+import { asRetiring, RETIREMENT } from './retirement-mode.js';
 
 /** An instance whose creation was under way when the member was marked is found by looking again. */
 const ROUNDS_MAX = 3;
@@ -57,15 +58,20 @@ export class Evacuator {
     @Inject(RunDrain) private readonly runs: RunDrain,
   ) {}
 
-  async plan(node: NodeRecord, mode: EvacuationMode, isResumed: boolean): Promise<Evacuation> {
+  /** @param mode As in a request, or `RETIREMENT`. @throws Fault `invalid` */
+  async plan(node: NodeRecord, mode: string, isResumed: boolean): Promise<Evacuation> {
     const { instances, candidates } = await this.instances.of(node);
-    return this.instances.plan({ member: node.name, instances, candidates, mode, isResumed });
+    const wanted =
+      mode === RETIREMENT ? ({ instances: instances.map(asRetiring), mode: 'auto' } as const) : { instances, mode: asMode(mode) };
+    return this.instances.plan({ ...wanted, member: node.name, candidates, isResumed });
   }
 
   async evacuate(caller: Caller | undefined, node: NodeRecord, mode: string, operation: Operation, signal: AbortSignal): Promise<void> {
-    const isResumed = await this.enter(node.id, 'evacuate', mode);
-    await this.leave(node.id, 'created', 'Failed to evacuate instances', async () => {
-      const results = await this.empty(caller, node, asMode(mode), isResumed, operation, signal);
+    // A retirement also takes what an evacuation has stopped, and starts it.
+    const wasEvacuated = mode === RETIREMENT && node.state === 'evacuated';
+    const isResumed = (await this.enter(node.id, 'evacuate', mode)) || wasEvacuated;
+    await this.leave(node.id, wasEvacuated ? 'evacuated' : 'created', 'Failed to evacuate instances', async () => {
+      const results = await this.empty(caller, node, mode, isResumed, operation, signal);
       if (results.every((result) => result.result !== 'failed')) await this.networks.suspend();
       return results;
     });
@@ -105,7 +111,7 @@ export class Evacuator {
   private async empty(
     caller: Caller | undefined,
     node: NodeRecord,
-    mode: EvacuationMode,
+    mode: string,
     isResumed: boolean,
     operation: Operation,
     signal: AbortSignal,
@@ -155,7 +161,7 @@ export class Evacuator {
         const before = findEvacuation(tx, id);
         // A member in use has instances elsewhere after a failed evacuation, and after it joined again.
         const isAwaited = kind === 'restore' && (instancesAwayFrom(tx, id).length > 0 || mayHaveBeenHealed(tx, id));
-        if (node?.state === done && before === undefined && !isAwaited)
+        if (node?.state === done && before === undefined && !isAwaited && mode !== RETIREMENT)
           throw new Fault('internal', `Cluster member is already ${kind === 'evacuate' ? 'evacuated' : 'restored'}`);
         setNodeState(tx, id, state);
         recordEvacuation(tx, { nodeId: id, kind, mode, startedAt });

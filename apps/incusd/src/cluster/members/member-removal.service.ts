@@ -18,6 +18,8 @@ import type { Store } from '@incus/db/store/store.js';
 import { lostGrants, settingsOfMember } from '@incus/db/transfer/member-settings.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import { countInstancesByMember } from '@incus/db/repositories/cluster/cluster-groups.repository.js';
+import { because } from '@incus/base/refusal.js';
+import { shellCommand } from '@incus/base/shell-command.js';
 import type { Caller } from '../../core/access/caller.js';
 import { clock } from '../../core/clock.js';
 import { lifecycleEvent } from '../../core/events/event-hub.js';
@@ -66,7 +68,13 @@ export class MemberRemoval {
       const uses = isNodeInUse(view, found.id);
       const advice = uses === UNSAVED_DATA ? 'Wait until "incus replication list" no longer shows it as DIVERGED' : 'Move or delete them';
       if (uses !== undefined && !force)
-        throw invalid(`Cluster member "${name}" cannot be removed: it still has ${uses}. ${advice}, or use --force`);
+        throw invalid(
+          `Cluster member "${name}" cannot be removed: it still has ${uses}. ${advice}, or use --force`,
+          because('in-use', '', {
+            label: 'Move everything to other servers, and remove it',
+            command: shellCommand('incus', 'cluster', 'retire', name),
+          }),
+        );
       if (listNodes(view).length === 1) throw invalid('Cannot remove the last member of the cluster');
       if (listServers(view).every(({ id }) => id === found.id) && listNodes(view).some(isWitness))
         throw invalid(`Cannot remove ${quote(name)}: only witnesses would remain. Add another server, or remove the witnesses first`);

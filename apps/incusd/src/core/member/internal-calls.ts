@@ -386,6 +386,13 @@ export const INTERNAL_CALLS = {
     reply: json<{ readonly receipt: Receipt | undefined }>(),
     isRepeatable: true,
   },
+  moveBucket: {
+    method: 'POST',
+    path: '/internal/cluster/buckets/move',
+    request: z.object({ id: integer, pool: text }),
+    reply: operation,
+    isRepeatable: true,
+  },
   instanceStep: {
     method: 'POST',
     path: '/internal/cluster/instances/step',

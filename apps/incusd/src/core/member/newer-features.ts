@@ -385,6 +385,8 @@ export const NEWER_FEATURES = {
   pinnedTokens: 26,
   // Release 0.4.0 ignores the caches of a run, and does not report how it ended.
   runJobs: 26,
+  // Release 0.4.0 recovers neither their workflows nor the evacuation of a retirement.
+  tasks: 26,
   // Release 0.4.0 ignores `x-successor` in a removal that is passed on to it.
   successors: 26,
   // Release 0.4.0 refuses the checkpoint tasks `freeze` and `thaw`.
@@ -429,6 +431,7 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   hostAddresses: 25,
   hostPorts: 24,
   leaveStalledPool: 26,
+  moveBucket: 26,
   ownSettings: 21,
   poolAnswers: 23,
   prepareHandover: 23,

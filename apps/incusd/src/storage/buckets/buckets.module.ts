@@ -18,9 +18,11 @@ import { LocalSetup } from './s3/local-setup.js';
 import { StorageBucketsController } from './storage-buckets.controller.js';
 import { StorageBucketsService } from './storage-buckets.service.js';
 import { BucketLocks } from './core/bucket-locks.js';
+import { BucketMovesController } from './bucket-moves.controller.js';
+import { BucketMoves } from './bucket-moves.js';
 
 @Module({
-  controllers: [StorageBucketsController, BucketKeysController, BucketExportsController],
+  controllers: [StorageBucketsController, BucketKeysController, BucketExportsController, BucketMovesController],
   providers: [
     OpenBuckets,
     LocalBuckets,
@@ -38,7 +40,8 @@ import { BucketLocks } from './core/bucket-locks.js';
     BucketExportsService,
     BucketImportService,
     GatewayExportSweeper,
+    BucketMoves,
   ],
-  exports: [S3Listener, BucketExportKind, BucketImportService],
+  exports: [S3Listener, BucketExportKind, BucketImportService, BucketMoves],
 })
 export class BucketsModule {}

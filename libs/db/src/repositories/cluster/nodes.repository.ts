@@ -315,6 +315,12 @@ function failureDomain(tx: Tx, name: string): number | null {
 export const ONLY_ON_NODE =
   'SELECT image_id FROM images_nodes a WHERE node_id = ? AND NOT EXISTS (SELECT 1 FROM images_nodes b WHERE b.image_id = a.image_id AND b.node_id <> a.node_id)';
 
+/** The fingerprints of {@link ONLY_ON_NODE}. */
+export const imagesOnlyOn = (view: View, nodeId: number): string[] =>
+  view
+    .all<{ fingerprint: string }>(`SELECT DISTINCT fingerprint FROM images WHERE id IN (${ONLY_ON_NODE}) ORDER BY fingerprint`, nodeId)
+    .map(({ fingerprint }) => fingerprint);
+
 export const UNSAVED_DATA = 'data from a failover or a move that is not saved yet';
 
 /** What keeps a member from being removed without force. */

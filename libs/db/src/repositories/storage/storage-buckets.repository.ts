@@ -53,6 +53,12 @@ export function updateBucket(tx: Tx, bucket: BucketRecord, { description, config
   replaceConfig(tx, { ...CONFIG, id: bucket.id }, config);
 }
 
+/** @throws Fault `invalid` */
+export function moveBucket(tx: Tx, bucket: BucketRecord, pool: string): void {
+  admitBucket(tx, { ...bucket, pool }, bucket);
+  tx.run('UPDATE storage_buckets SET storage_pool_id = (SELECT id FROM storage_pools WHERE name = ?) WHERE id = ?', pool, bucket.id);
+}
+
 export function deleteBucket(tx: Tx, id: number): void {
   recordFinalKeep(tx, { kind: 'bucket', id }, () => getBucketById(tx, id).config);
   tx.run('DELETE FROM storage_buckets WHERE id = ?', id);

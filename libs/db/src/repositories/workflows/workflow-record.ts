@@ -1,9 +1,9 @@
 export interface HeldObject {
   /**
    * `protection` has the ID of an instance. Its snapshots and backups do not wait, because a first copy can take hours.
-   * There is one object `sharing`, with the ID 0.
+   * There is one `sharing` and one `task`, each with the ID 0.
    */
-  readonly type: 'set' | 'instance' | 'volume' | 'protection' | 'sharing';
+  readonly type: 'set' | 'instance' | 'volume' | 'protection' | 'sharing' | 'task';
   readonly id: number;
 }
 

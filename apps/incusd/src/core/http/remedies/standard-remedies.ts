@@ -2,6 +2,7 @@
 import { because, type ErrorCause } from '@incus/base/refusal.js';
 import type { Remedy, RemedyAction } from '@incus/base/remedy.js';
 import type { Noun, StandardRefusal } from '@incus/base/standard-refusal.js';
+import { shellCommand } from '@incus/base/shell-command.js';
 import { IMAGE, INSTANCE, KINDS, MEMBER, POOL, PROJECT, type Subject } from './subject.js';
 
 type Advice = (subject: Subject) => RemedyAction[];
@@ -29,6 +30,12 @@ const showUsers: Advice = (subject) => {
   const { kind } = subject;
   const name = kind && subject.nameOf(kind);
   return kind === undefined || kind === INSTANCE || name === undefined ? [] : [subject.action('See what uses it', kind, 'show', name)];
+};
+
+const emptyPool: Advice = (subject) => {
+  const pool = subject.kind === POOL ? subject.nameOf(POOL) : undefined;
+  if (pool === undefined) return [];
+  return [{ label: 'Move everything to a different pool', command: shellCommand('incus', 'storage', 'empty', pool, 'POOL') }];
 };
 
 const otherName: Advice = (subject) => [{ label: 'Choose a different name' }, ...(subject.kind ? [subject.list(subject.kind)] : [])];
@@ -63,7 +70,7 @@ const REMEDIES: Readonly<Record<Exclude<StandardRefusal, Missing>, readonly [cau
   'instance-protected': ['protected', '', unprotect],
   'no-root-disk': ['no-root-disk', 'devices.root.pool', addRootDisk],
   'not-empty': ['not-empty', '', showUsers],
-  'in-use': ['in-use', '', showUsers],
+  'in-use': ['in-use', '', (subject) => [...showUsers(subject), ...emptyPool(subject)]],
   'image-exists': ['already-exists', '', (subject) => [subject.list(IMAGE)]],
   'address-taken': ['already-exists', 'listen_address', say('Choose a different address, or edit the existing one')],
   'already-exists': ['already-exists', '', () => []],

@@ -38,7 +38,7 @@ export class BucketUses {
     work: (store: ObjectStore, signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const key = bucket.id;
-    if (this.blocked.has(key)) throw new S3Error('ServiceUnavailable', 'The bucket is being resized or deleted');
+    if (this.blocked.has(key)) throw new S3Error('ServiceUnavailable', 'The bucket is being resized, moved or deleted');
     signal.throwIfAborted();
     const { store, users, counts } = this.open.get(key) ?? this.openNow(bucket);
     if (purpose !== 'daemon' && counts.read + counts.write >= REQUESTS_MAX)

@@ -11,6 +11,7 @@ import { LocalBuckets } from './local-buckets.js';
 import { ChangeRunner } from '../../../core/changes/change-runner.js';
 import type { RecordHandler } from '../../../core/changes/record-handler.js';
 import { BucketLocks } from './bucket-locks.js';
+import { bucketSubject } from '../../../core/changes/records.js';
 
 /** The buckets of this member. The data is created before the row and removed after it. After a crash, data without a row is removed. */
 @Injectable()
@@ -37,6 +38,30 @@ export class LocalBucketStorage implements BucketStorage {
 
   locked<T>(bucket: BucketName, work: () => Promise<T>): Promise<T> {
     return this.locks.run(bucket, work);
+  }
+
+  /** As {@link locked}, for both ends of a move. */
+  lockedBoth<T>(one: BucketName, other: BucketName, work: () => Promise<T>): Promise<T> {
+    const [first, second] = bucketSubject(one) < bucketSubject(other) ? [one, other] : [other, one];
+    return this.locked(first, () => this.locked(second, work));
+  }
+
+  /** Call it while holding both locks. The bucket refuses requests from before the copy until the commit, so no write is lost. */
+  async move(bucket: BucketRecord, pool: string, signal: AbortSignal, commit: Commit): Promise<void> {
+    const moved = { ...bucket, pool };
+    this.validate(moved);
+    await this.local.requireFree(moved);
+    const { driver, spec } = this.mounts.usable(bucket.pool);
+    await driver.volumes.checkForeignObjects(spec, bucketRef(bucket), { action: 'delete', storedSnapshots: new Set() });
+    await this.local.readAlone(bucket, signal, (objects) => {
+      const apply = (undo: Undo): Promise<void> => this.local.create(moved, objects, undo, signal);
+      const steps = [
+        { records: [{ kind: 'bucket-creation', bucket: moved }], apply },
+        { removes: [{ kind: 'bucket-creation', bucket }] },
+      ] as const;
+      return this.changes.run(steps, () => commit());
+    });
+    await this.local.syncSetup();
   }
 
   async create(

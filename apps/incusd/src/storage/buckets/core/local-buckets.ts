@@ -95,6 +95,14 @@ export class LocalBuckets {
     return this.open.whileClosed(bucket, () => driver.volumes.delete(spec, bucketRef(bucket)));
   }
 
+  /** As {@link read}, while the bucket is closed to all others. */
+  readAlone(bucket: BucketRecord, signal: AbortSignal, work: (objects: AsyncIterable<CarriedObject>) => Promise<void>): Promise<void> {
+    return this.open.whileClosed(bucket, async () => {
+      const objects = objectsOf(await this.open.storeOf(bucket, signal), signal);
+      await work(objects).finally(() => objects.return(undefined));
+    });
+  }
+
   read(bucket: BucketRecord, signal: AbortSignal, work: Parameters<BucketStorage['read']>[2]): Promise<void> {
     return this.open.read(bucket, signal, async (store, ending) => {
       const objects = objectsOf(store, ending);

@@ -26,12 +26,15 @@ export class OpenBuckets {
 
   /** As `BucketUses.use`, with a store that only reads. */
   read<T>(bucket: BucketRecord, signal: AbortSignal, work: (store: ObjectStore, signal: AbortSignal) => Promise<T>): Promise<T> {
-    const open = async (closing: AbortSignal): Promise<ObjectStore> => {
-      const { driver, spec } = this.mounts.usable(bucket.pool);
-      await driver.volumes.activate(spec, bucketRef(bucket));
-      return ObjectStore.open(driver.volumes.path(spec, bucketRef(bucket)), closing, 'reader');
-    };
+    const open = (closing: AbortSignal): Promise<ObjectStore> => this.storeOf(bucket, closing);
     return this.uses.use({ id: bucketId(bucket), open }, 'daemon', signal, work);
+  }
+
+  /** A store that only reads. Outside {@link read}, use it only while the bucket is closed. */
+  async storeOf(bucket: BucketRecord, closing: AbortSignal): Promise<ObjectStore> {
+    const { driver, spec } = this.mounts.usable(bucket.pool);
+    await driver.volumes.activate(spec, bucketRef(bucket));
+    return ObjectStore.open(driver.volumes.path(spec, bucketRef(bucket)), closing, 'reader');
   }
 
   /** Call it after a commit that changes a bucket or its keys. */
