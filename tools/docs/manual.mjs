@@ -6,7 +6,8 @@ import { renderPage } from './markdown.mjs';
 import { MOVED } from './moved.mjs';
 import { Output } from './output.mjs';
 import { redirectPage, redirectsByFile } from './redirects.mjs';
-import { isInternal, sidebarOf } from './sidebar.mjs';
+import { searchIndexOf } from './search-index.mjs';
+import { sidebarOf } from './sidebar.mjs';
 
 export const DAEMON_BASE = '/documentation/';
 const FONT_PACKAGE = join(import.meta.dirname, '../../node_modules/@fontsource-variable/inter');
@@ -44,15 +45,13 @@ export function writeManual({ root, out, base }, moved = MOVED) {
     image: (href) => output.asset(posix.basename(href), readFileSync(join(root, posix.dirname(from), href))),
   });
   const pages = Array.from(sources, ([path, text]) => ({ file: fileOf(path), ...renderPage(text, linksOf(path)) }));
-  const index = pages
-    .filter(({ file }) => !isInternal(file))
-    .map(({ file, title, sections }) => ({ url: `${base}${file}`, title, sections }));
+  const sidebar = sidebarOf(readFileSync(join(root, CONTENTS), 'utf8'), linksOf(CONTENTS).page);
   const site = {
     base,
     consoleUrl: base === DAEMON_BASE ? '/ui/' : undefined,
-    sidebar: sidebarOf(readFileSync(join(root, CONTENTS), 'utf8'), linksOf(CONTENTS).page),
+    sidebar,
     redirects: redirectsByFile(moved, base),
-    assets: { ...writeTheme(output), index: output.asset('search.json', JSON.stringify(index)) },
+    assets: { ...writeTheme(output), index: output.asset('search.json', JSON.stringify(searchIndexOf(pages, sidebar, base))) },
   };
   for (const page of pages) output.write(page.file, layOut(page, site));
   for (const [file, redirects] of site.redirects)
@@ -81,11 +80,17 @@ function writeTheme(output) {
   const own = (name) => readFileSync(join(import.meta.dirname, 'theme', name), 'utf8');
   /** @param {string} name */
   const ofFont = (name) => readFileSync(join(FONT_PACKAGE, name));
+  /** Also writes the modules that it imports. @type {(name: string) => string} */
+  const script = (name) =>
+    output.asset(
+      name,
+      own(name).replace(/(?<=^import .* from ')\.\/([\w-]+\.js)/gm, (_, other) => script(other)),
+    );
   const font = output.asset('inter.woff2', ofFont('files/inter-latin-wght-normal.woff2'));
   output.write('inter-licence.txt', ofFont('LICENSE'));
   return {
     style: output.asset('manual.css', own('manual.css').replace('inter.woff2', font)),
-    scripts: ['page.js', 'search.js'].map((name) => output.asset(name, own(name))),
+    scripts: ['page.js', 'search.js'].map(script),
     redirect: output.asset('redirect.js', own('redirect.js')),
     icon: output.asset('icon.svg', own('icon.svg')),
   };

@@ -5,6 +5,7 @@ import { runInNewContext } from 'node:vm';
 import { brotliDecompressSync, gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { writeManual } from './manual.mjs';
+import { find, indexOf } from './theme/ranking.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const work = mkdtempSync(join(tmpdir(), 'incus-ts-manual-'));
@@ -103,6 +104,13 @@ describe('a small manual', () => {
     expect(read(index)).toContain('{"anchor":"keys-1:limits.cpu","heading":"limits.cpu (Keys)","text":"Number of CPUs"}');
   });
 
+  test('a script imports its modules by their published names', () => {
+    const [script = ''] = all(read('a.html'), /src="\/m\/(assets\/search-[^"]*)"/g);
+    const imported = all(read(script), /^import .* from '(.*)'/gm);
+    expect(imported).toHaveLength(2);
+    expect(imported.filter((url) => !existsSync(join(out, url.replace(/^\/m\//, ''))))).toEqual([]);
+  });
+
   test('the compressed copies equal their page', () => {
     const page = join(out, 'a.html');
     const copies = [brotliDecompressSync(readFileSync(`${page}.br`)), gunzipSync(readFileSync(`${page}.gz`))];
@@ -151,6 +159,33 @@ describe('the real manual', () => {
     });
     expect(addresses).toContain('/health.html#checks');
     expect(addresses.filter((address) => !hasContent(follow(out, '/', address)))).toEqual([]);
+  });
+
+  describe('the search', () => {
+    let index: ReturnType<typeof indexOf> = [];
+    beforeAll(() => {
+      const [file = ''] = all(pages.get('/index.html') ?? '', /data-index="([^"]*)"/g);
+      index = indexOf(JSON.parse(readFileSync(join(out, file), 'utf8')) as Parameters<typeof indexOf>[0]);
+    });
+
+    test.each([
+      ["a different product's word", 'add node cluster', '/clusters/clusters.html'],
+      ['other endings', 'scheduled backup', '/protection/backups.html'],
+      ['no apostrophe', 'lets encrypt certificate', '/networks/route-certificates.html'],
+      ['a word that no page has', 'live migration xyzzy', '/instances/live-migration.html'],
+      ['a word that is half typed', 'replic', '/protection/replication.html'],
+      ['a topic that is also a command', 'upgrade version', '/start/upgrading.html'],
+      ['a row of a table of tasks', 'copy files container', '/start/first-server.html'],
+      ['a pasted message', 'No root device could be found', '/start/troubleshooting.html'],
+      ['a key', 'boot.autostart', '/reference/configuration.html'],
+      ['a command', 'incus stack up', '/reference/commands.html'],
+    ])('understands %s: "%s" finds %s first', (_kind, query, url) => {
+      expect(find(index, query)[0]?.url).toBe(url);
+    });
+
+    test.each(['', 'how do I', 'xyzzy', '(['])('finds nothing for "%s"', (query) => {
+      expect(find(index, query)).toEqual([]);
+    });
   });
 
   test('the web console links to pages and sections that exist', () => {

@@ -10,6 +10,9 @@ import { Marked } from 'marked';
  * @property {(href: string) => string} image
  */
 
+/** The first column of a table whose rows each answer a question. */
+const QUESTION_COLUMN = /^(To|Message|Symptom|Warning)\b/;
+
 /** @param {string} text */
 export const escaped = (text) => text.replace(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`);
 
@@ -50,6 +53,15 @@ class Outline {
     const anchor = this.#unique(`${this.#current.anchor}:${key}`);
     this.sections.push({ anchor, heading: `${key} (${this.#current.heading})`, text });
     return anchor;
+  }
+
+  /**
+   * A row that answers a question of its own, such as one with a symptom. It leads to its section.
+   * @param {string} question
+   * @param {string} text
+   */
+  addAnswer(question, text) {
+    this.sections.push({ anchor: this.#current.anchor, heading: `${question} (${this.#current.heading})`, text });
   }
 
   /** @param {string} text */
@@ -100,7 +112,7 @@ function rendererFor(outline, links) {
     table({ header, rows }) {
       /** @param {readonly Tokens.TableCell[]} cells */
       const cellsOf = (cells) => cells.map((cell) => this.tablecell(cell)).join('');
-      const body = rows.map((cells) => `<tr${rowAttributes(outline, cells)}>${cellsOf(cells)}</tr>\n`);
+      const body = rows.map((cells) => `<tr${rowAttributes(outline, header, cells)}>${cellsOf(cells)}</tr>\n`);
       return `<div class="table" tabindex="0"><table><thead><tr>${cellsOf(header)}</tr></thead><tbody>${body.join('')}</tbody></table></div>\n`;
     },
     link({ href, tokens }) {
@@ -113,10 +125,11 @@ function rendererFor(outline, links) {
   };
 }
 
-/** @param {Outline} outline @param {readonly Tokens.TableCell[]} cells */
-function rowAttributes(outline, cells) {
+/** @param {Outline} outline @param {readonly Tokens.TableCell[]} header @param {readonly Tokens.TableCell[]} cells */
+function rowAttributes(outline, header, cells) {
   const [key = '', ...others] = cells.map(({ tokens }) => textOf(tokens));
   if (/^`[^`\s]+`$/.test(cells[0]?.text ?? '')) return ` id="${escaped(outline.addRow(key, others.filter(Boolean).join(' · ')))}"`;
+  if (QUESTION_COLUMN.test(header[0]?.text ?? '')) outline.addAnswer(key, others.join(' · '));
   outline.addText([key, ...others].join(' '));
   return '';
 }

@@ -1,5 +1,5 @@
 /**
- * @typedef {{ text: string, url: string }} Entry
+ * @typedef {{ text: string, url: string, summary: string }} Entry
  * @typedef {{ title: string, entries: Entry[] }} Group
  */
 
@@ -25,10 +25,10 @@ export function sidebarOf(contents, urlOf) {
   const [, ...sections] = contents.split(/^## /m);
   return sections.map((section) => ({
     title: section.slice(0, section.indexOf('\n')),
-    entries: Array.from(section.matchAll(/^- \[([^\]]+)\]\(([^)]+)\)/gm), ([, text = '', href = '']) => {
+    entries: Array.from(section.matchAll(/^- \[([^\]]+)\]\(([^)]+)\)(.*)/gm), ([, text = '', href = '', summary = '']) => {
       const url = urlOf(href);
       if (url === undefined) throw new Error(`docs/contents.md lists "${href}", which is not a page of the manual`);
-      return { text, url };
+      return { text, url, summary };
     }),
   }));
 }
