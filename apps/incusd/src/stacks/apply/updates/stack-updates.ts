@@ -113,5 +113,5 @@ export class StackUpdates {
 }
 
 function failCheckpoint(error: unknown): never {
-  throw new Error(`Nothing was changed. Failed to take the snapshots before the update: ${messageOf(error)}`, { cause: error });
+  throw new Error(`Nothing was changed. Failed to make the rollback point: ${messageOf(error)}`, { cause: error });
 }
