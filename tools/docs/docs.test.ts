@@ -116,6 +116,10 @@ test.each(named(TASK_PAGES))('the task page %s has its prerequisites first', (_n
   expect(/^## .+$/m.exec(readFileSync(path, 'utf8'))?.[0]).toBe('## Before you begin');
 });
 
+test.each(named(TASK_PAGES))('the README links to the task page %s', (name) => {
+  expect(readFileSync(join(ROOT, 'README.md'), 'utf8')).toContain(`](${name})`);
+});
+
 test('the pages for users have at most 70,000 words: move edge cases to docs/reference/details', () => {
   expect(wordsIn(USER_PAGES.map((path) => readFileSync(path, 'utf8')).join('\n'))).toBeLessThanOrEqual(70_000);
 });
