@@ -1,9 +1,11 @@
+import { existsSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { parseSeed, runSeed } from '../../tools/test/seed.mjs';
 import { Operator } from './operator.js';
 import { linesOf, type Outage, OUTAGE_KINDS } from './script.js';
 import { STEP_KINDS } from './steps/all.js';
 import { whyNoStalls } from './disks.js';
+import { RESTIC } from './cluster.js';
 import { isCut } from './cuts.js';
 import { canMakeHosts } from './hosts.js';
 
@@ -66,6 +68,8 @@ if (numberOf('upgrades', 1) > 0 && !values.real) throw new Error('--upgrades nee
 const stalls = numberOf('stalls', 1);
 const obstacle = stalls > 0 ? await whyNoStalls() : undefined;
 if (obstacle !== undefined) console.log(`Stalls are skipped: ${obstacle}`);
+
+if (!existsSync(RESTIC)) console.log('Backups, stacks and tenants are skipped: run "node tools/restic.mjs" first');
 
 function outageKinds(): Outage['kind'][] {
   const invalid = values.outage.find((name) => !OUTAGE_KINDS.some((kind) => kind === name));
