@@ -138,15 +138,18 @@ static void await_helper(const char *run_dir, const char *key, const char *name)
 /* Best effort: without the copy, the daemon reports the end without naming the memory. */
 static void keep_memory_events(const char *run_dir, const char *key)
 {
-	char path[4096], source[4096], events[1024];
+	char path[4096], source[4000], events[1024], local[1024];
 	int fd;
 
 	snprintf(path, sizeof(path), "%s/%s/memory-events.source", run_dir, key);
 	if (read_file(path, source, sizeof(source)) <= 0 || read_file(source, events, sizeof(events)) <= 0)
 		return;
+	snprintf(path, sizeof(path), "%s.local", source);
+	if (read_file(path, local, sizeof(local)) <= 0)
+		local[0] = '\0';
 	snprintf(path, sizeof(path), "%s/%s/memory-events", run_dir, key);
 	fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-	if (fd < 0 || dprintf(fd, "%s", events) < 0)
+	if (fd < 0 || dprintf(fd, "%s\nlocal\n%s", events, local) < 0)
 		complain("hook: write %s: %s", path, strerror(errno));
 	if (fd >= 0)
 		close(fd);

@@ -9,7 +9,7 @@ import { type EndCause, isAutomaticRestart, isUnasked } from '../core/end-cause.
 /** In characters, for the texts whose length others choose. */
 const TEXT_MAX = 200;
 /** Within this time, a further restart belongs to the same crash loop. */
-const LOOP_MS = 3600_000;
+export const LOOP_MS = 3600_000;
 
 /** Undefined for the daemon itself. */
 function clientOf(view: View, caller: Caller | undefined): string | undefined {
@@ -26,7 +26,8 @@ export interface Circumstances extends Pick<EndFacts, 'at' | 'action' | 'locatio
 export function endFacts(view: View, cause: EndCause, { previous, ...circumstances }: Circumstances): EndFacts {
   const { reason, exit_status, oom_kills, memory_limit, detail } = cause;
   const by = clientOf(view, cause.caller);
-  const earlier = previous !== undefined && isAutomaticRestart(previous) ? previous.restarts : 0;
+  const isInLoop = previous !== undefined && Date.parse(circumstances.at) - Date.parse(previous.at) < LOOP_MS;
+  const earlier = isInLoop && isAutomaticRestart(previous) ? previous.restarts : 0;
   return {
     ...circumstances,
     reason,
@@ -39,12 +40,9 @@ export function endFacts(view: View, cause: EndCause, { previous, ...circumstanc
   };
 }
 
-/** Whether the audit log gets a record. A request has its own. Of a crash loop, only restarts 1, 2, 4, 8 and so on get one. */
-export function isAudited(end: EndFacts, previous: EndFacts | undefined): boolean {
-  if (!isAutomaticRestart(end)) return !isUnasked(end) && (end.by === undefined || end.reason === 'evacuation');
-  const isInLoop = previous !== undefined && Date.parse(end.at) - Date.parse(previous.at) < LOOP_MS;
-  return !isInLoop || Number.isInteger(Math.log2(end.restarts));
-}
+/** Whether the daemon did it by itself, which the audit log shows. A request has its own record. */
+export const isOwnAction = (end: EndFacts): boolean =>
+  isAutomaticRestart(end) || (!isUnasked(end) && (end.by === undefined || end.reason === 'evacuation'));
 
 export const ownActionOf = ({ project, name }: Pick<InstanceRecord, 'project' | 'name'>, { action, reason }: EndFacts): OwnAction => ({
   method: `AUTO-${action.toUpperCase()}`,

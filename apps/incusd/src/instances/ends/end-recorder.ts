@@ -12,7 +12,8 @@ import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js'
 import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import type { EndCause } from '../core/end-cause.js';
-import { endFacts, isAudited, ownActionOf } from './end-facts.js';
+import { AuditPace } from './audit-pace.js';
+import { endFacts, isOwnAction, ownActionOf } from './end-facts.js';
 
 /** Ends that no other transaction has stored within this time share one. */
 const GATHERED_MS = 1_000;
@@ -29,6 +30,7 @@ export interface Deletion {
 @Injectable()
 export class EndRecorder {
   private readonly listeners = new Set<(id: number, end: EndFacts) => void>();
+  private readonly pace = new AuditPace();
   private isFailing = false;
   private readonly storing = new Loop(
     () => this.storeAll(),
@@ -59,7 +61,7 @@ export class EndRecorder {
     const end = this.store.readNow((view) => this.factsOf(view, instance, cause, cause.isRestart === true ? 'restart' : 'stop', previous));
     this.runtime.ends.add({ instance, end, output });
     this.storing.after(GATHERED_MS);
-    if (isAudited(end, previous)) this.auditor.acted(ownActionOf(instance, end));
+    if (isOwnAction(end) && this.pace.admits(instance.id, end, performance.now())) this.auditor.acted(ownActionOf(instance, end));
     for (const listener of this.listeners) listener(instance.id, end);
     return end;
   }
@@ -71,7 +73,7 @@ export class EndRecorder {
         this.runtime.ends.writeTo(tx, instance.id);
         addDeletion(tx, instance, end);
       },
-      audit: () => void (isAudited(end, undefined) && this.auditor.acted(ownActionOf(instance, end))),
+      audit: () => void (isOwnAction(end) && this.auditor.acted(ownActionOf(instance, end))),
     };
   }
 

@@ -10,7 +10,8 @@ import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { until } from '../../../../../test/fixtures/until.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { GuestEndService } from '../lifecycle/guest-end.service.js';
-import { isAudited } from './end-facts.js';
+import { AuditPace } from './audit-pace.js';
+import { endFacts, LOOP_MS } from './end-facts.js';
 import { renderEnd } from './end-texts.js';
 import { EndedGuests, lastLines } from './ended-guests.js';
 import { type Evidence, observedCause } from './observed-ends.js';
@@ -111,13 +112,30 @@ test('memory is the reason only if the first process was killed, and the limit o
   };
   expect(shown('oom 1\noom_kill 1\n')).toEqual(['Out of memory', 'incus config set copy limits.memory=1GiB']);
   expect(shown('oom 0\noom_kill 1\n')).toEqual(['Out of memory', undefined]);
+  expect(shown('oom 1\noom_kill 1\nlocal\noom 1\noom_kill 0\n')).toEqual(['Out of memory', 'incus config set copy limits.memory=1GiB']);
+  expect(shown('oom 1\noom_kill 1\nlocal\noom 0\noom_kill 0\n', 1)).toEqual(['Exit status 1', 'incus console copy --show-log']);
   expect(shown('oom 0\noom_kill 0\n')).toEqual(['Exit status 137', 'incus console copy --show-log']);
   expect(shown('under_oom 0\noom_kill 2\n', 1)).toEqual(['Exit status 1', 'incus config set copy limits.memory=1GiB']);
 });
 
-test('a restart after a quiet hour is audited whatever its number', () => {
-  const third = { ...END, restarts: 3 };
-  expect([isAudited(third, END), isAudited({ ...third, at: '2026-01-01T02:00:00Z' }, END)]).toEqual([false, true]);
+test('a guest that resets its count of restarts fills no audit log, and a quiet hour begins a new count', () => {
+  const pace = new AuditPace();
+  const kinds = [END, { ...END, reason: 'shared-network' }];
+  const admitted = [1, 2, 3, 4, 5, 6, 7, 8, 9].filter((at) => pace.admits(1, kinds[at % 2] ?? END, at));
+  expect(admitted).toEqual([1, 2, 4, 8]);
+  expect([pace.admits(2, END, 10), pace.admits(1, { ...END, reason: 'fence' }, 10), pace.admits(1, END, 2 * LOOP_MS)]).toEqual([
+    true,
+    true,
+    true,
+  ]);
+});
+
+test('restarts that are hours apart are not in a row', () => {
+  const countAt = (at: string): number =>
+    slice.store.readNow((view) =>
+      endFacts(view, { reason: 'exited', caller: undefined }, { ...END, at, previous: { ...END, restarts: 2 } }),
+    ).restarts;
+  expect([countAt('2026-01-01T00:10:00Z'), countAt('2026-01-01T02:00:00Z')]).toEqual([3, 1]);
 });
 
 test('the last output is bounded', () => {

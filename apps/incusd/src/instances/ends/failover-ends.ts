@@ -5,7 +5,7 @@ import type { Tx } from '@incus/db/store/store.js';
 import type { Caller } from '../../core/access/caller.js';
 import { ownEntry } from '../../core/http/auditor.port.js';
 import { isMeantToRun } from '../core/meant-to-run.js';
-import { endFacts, isAudited, ownActionOf } from './end-facts.js';
+import { endFacts, isOwnAction, ownActionOf } from './end-facts.js';
 
 /** A lost member cannot record the end of its guests, so the transaction that takes one does. @param instance As it was before. */
 export function recordFailoverEnd(tx: Tx, instance: InstanceRecord, caller: Caller | undefined, at: string): void {
@@ -13,5 +13,5 @@ export function recordFailoverEnd(tx: Tx, instance: InstanceRecord, caller: Call
   const end = endFacts(tx, { reason: 'failover', caller }, { at, action: 'restart', location: instance.location, previous: undefined });
   addEnd(tx, instance.id, end, '');
   const entry = ownEntry(ownActionOf(instance, end), { at, member: instance.location, revision: tx.revision });
-  if (isAudited(end, undefined)) appendAudit(tx, new Map([[`failover-${instance.id}-${at}`, entry]]));
+  if (isOwnAction(end)) appendAudit(tx, new Map([[`failover-${instance.id}-${at}`, entry]]));
 }

@@ -12,8 +12,13 @@ export async function keepMemoryEvents(dir: string, cgroups: CgroupLayout, group
   if (group !== undefined) await writeFile(join(dir, 'memory-events.source'), join(group, file), { mode: 0o600 });
 }
 
-export function memoryKillsIn(events: string): MemoryKills {
-  return { count: Number(/^oom_kill (\d+)$/m.exec(events)?.[1] ?? 0), isOfHost: /^oom 0$/m.test(events) };
+/** @param copy With cgroup v2, a line `local` and the counters that leave out the cgroups inside the container follow the others. */
+export function memoryKillsIn(copy: string): MemoryKills {
+  const [events = '', local = ''] = copy.split(/^local$/m);
+  const isOfHost = /^oom 0$/m.test(events);
+  // The guest has set such a limit itself, as Docker does.
+  const isOfInnerLimit = !isOfHost && /^oom 0$/m.test(local);
+  return { count: isOfInnerLimit ? 0 : Number(/^oom_kill (\d+)$/m.exec(events)?.[1] ?? 0), isOfHost };
 }
 
 export const keptMemoryKills = (dir: string): MemoryKills => memoryKillsIn(readSmallFile(join(dir, 'memory-events')) ?? '');

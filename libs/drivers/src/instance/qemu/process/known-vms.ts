@@ -141,8 +141,8 @@ export class KnownVms {
     if (this.machines.get(machine.key) === machine) this.machines.delete(machine.key);
     if (machine.isSilent) return;
     const isFenced = wasFenced(this.paths.runDir, machine.key);
-    if (!isFenced && !machine.isEndExpected && machine.target === 'stop')
-      this.tell.crashed?.({ key: machine.key, id: machine.id }, 'QEMU has ended without a shutdown');
+    if (!isFenced && machine.failure !== undefined && machine.target === 'stop')
+      this.tell.crashed?.({ key: machine.key, id: machine.id }, machine.failure);
     this.tell.stopped({ key: machine.key, id: machine.id }, isFenced ? 'fenced' : machine.target);
   }
 }

@@ -20,6 +20,15 @@ const RETURN_MS = 10_000;
 /** Reasons of a SHUTDOWN event after which QEMU exits even if it is held. */
 const EXITS = new Set<unknown>(['host-qmp-quit', 'host-signal']);
 
+const UNANNOUNCED = 'QEMU has ended without a shutdown';
+
+/** Reasons of a SHUTDOWN event that neither the guest nor the daemon has wanted. */
+const FAILURES = new Map<unknown, string>([
+  ['host-signal', 'A process of the host has ended QEMU with a signal'],
+  ['host-error', 'QEMU has ended after an error of the host'],
+  ['guest-panic', 'Its kernel has panicked'],
+]);
+
 interface Connections {
   readonly monitor: QmpClient;
   readonly console: SerialConsole;
@@ -48,8 +57,8 @@ export interface VmEvents extends HealthNews {
 export class RunningVm {
   /** Why it stops, once an event has said so. */
   target: StopTarget = 'stop';
-  /** QEMU has announced its end, or the driver ends it. */
-  isEndExpected = false;
+  /** What to report as a crash. Undefined once QEMU has announced an orderly end, or the driver ends it. */
+  failure: string | undefined = UNANNOUNCED;
   /** The guest's next reboot starts a new QEMU. False only where this daemon knows that the new one would be the same. */
   needsNewProcess = true;
   /** Its end is not reported, as after a failed start. */
@@ -204,10 +213,15 @@ export class RunningVm {
     if (last !== '') this.agentRuns = last !== 'STOPPED';
   }
 
+  /** The first reason counts: a held QEMU announces the driver's `quit` too. */
+  private noteShutdown(reason: unknown): void {
+    if (this.failure === UNANNOUNCED) this.failure = FAILURES.get(reason);
+  }
+
   private hear({ event, data }: QmpEvent): void {
     this.health.hear({ event, data });
     this.lostDisks.hear({ event, data });
-    if (event === 'SHUTDOWN') this.isEndExpected = true;
+    if (event === 'SHUTDOWN') this.noteShutdown(data['reason']);
     if (event === 'SHUTDOWN' && data['reason'] === 'guest-shutdown') this.target = 'poweroff';
     if (event === 'SHUTDOWN' && !EXITS.has(data['reason']) && isHeld(this.place.folder)) void this.quit();
     if (event !== 'RESET') return;

@@ -11,7 +11,7 @@ const WAIT_MS = 30_000;
 const LOOK_MS = 5;
 
 export async function endVm(machine: RunningVm): Promise<void> {
-  machine.isEndExpected = true;
+  machine.failure = undefined;
   await endProcess(machine.process);
   await machine.ended;
 }
