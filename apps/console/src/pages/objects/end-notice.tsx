@@ -1,11 +1,11 @@
 import type { ReactNode } from 'react';
 import { type InstanceEnd, withRestarts } from '@incus/api/instances/instance-end.js';
 import type { RemedyAction } from '@incus/base/remedy.js';
+import { appendQuery, path } from '@incus/client/calls.js';
 import { spaced } from '../../text/quantities.js';
 import { Notice } from '../../ui/notice.js';
 import { RemedyActions } from '../../ui/remedy-actions.js';
 import { Time } from '../../ui/values.js';
-import { instanceUrl } from './power.js';
 
 interface EndNoticeProps {
   readonly instance: { readonly name: string; readonly project: string };
@@ -17,9 +17,10 @@ interface EndNoticeProps {
 /** The failure after which an instance is down, with its remedy. */
 export function EndNotice({ instance, end, subject }: EndNoticeProps): ReactNode {
   const { raised_limit: limit } = end;
+  const url = appendQuery(path`/1.0/instances/${instance.name}`, { project: instance.project });
   const raise = (to: string): RemedyAction => ({
     label: `Raise the memory limit to ${spaced(to)}`,
-    request: { method: 'PATCH', url: instanceUrl(instance), body: { config: { 'limits.memory': to } } },
+    request: { method: 'PATCH', url, body: { config: { 'limits.memory': to } } },
   });
   return (
     <Notice tone="bad">

@@ -6,7 +6,7 @@ import { path } from '@incus/client/calls.js';
 import { capitalised } from '../../text/format.js';
 import { Link } from '../../ui/link.js';
 import { Status, Time } from '../../ui/values.js';
-import { EndNotice } from '../instances/end-notice.js';
+import { EndNotice } from '../objects/end-notice.js';
 
 const isDown = ({ status }: StackService): boolean => ['Stopped', 'Failed', 'Restarting'].includes(status);
 

@@ -28,7 +28,7 @@ import { OverviewTab } from './overview-tab.js';
 import { SnapshotsTab } from './snapshots-tab.js';
 import type { TabProps } from './tab.js';
 import { CopyInstance, MoveInstance, PublishInstance } from './transfer-dialogs.js';
-import { EndNotice } from '../end-notice.js';
+import { EndNotice } from '../../objects/end-notice.js';
 import { useFailure } from './stops-card.js';
 import { shownStatus } from '../health.js';
 import './instance-page.css';

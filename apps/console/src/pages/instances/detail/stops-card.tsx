@@ -35,6 +35,7 @@ export function StopsCard({ instance }: { readonly instance: Instance }): ReactN
         <Table
           label="Recent stops"
           rows={data.ends}
+          empty={null}
           rowKey={({ at, reason }) => `${at} ${reason}`}
           columns={[
             { title: 'When', width: '120px', cell: ({ at }) => <Time value={at} /> },
