@@ -1,5 +1,5 @@
 /** `incus storage empty` and `incus cluster retire` in a cluster with fake drivers. The journeys have real containers. */
-import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
@@ -139,4 +139,25 @@ test('a retirement names all that only this server has, and changes nothing', as
   expect(stderr).toContain('incus config set idle cluster.evacuate=migrate');
   expect(stderr).toContain('Instance "db" has exports');
   expect([rows('list -c nL'), rows('cluster list -c s')]).toEqual([['db,m1', 'idle,m1'], Array(3).fill('ONLINE')]);
+});
+
+test('a pool is emptied into a shared one and back, and each volume ends on the member of its user', () => {
+  mkdirSync(vaultOf(cluster));
+  const sources = ['m1', 'm2', 'm3'].map((name) => `--member-config ${name}:source=${vaultOf(cluster)}`);
+  incus(`storage create common dir dir.shared=true ${sources.join(' ')}`, 'storage create fast dir');
+  incus('storage empty old common --yes');
+  via = 2;
+  expect(incus('storage empty common fast --dry-run')).toContain('"idle" can fail over only with replicas');
+  incus('storage empty common fast --yes');
+  expect([rows('list -c nsbL'), readFileSync(fileOf(1, 'fast', 'data'), 'utf8')]).toEqual([
+    ['db,RUNNING,fast,m1', 'idle,STOPPED,fast,m1'],
+    'data',
+  ]);
+});
+
+test('no member retires while a different one is away', async () => {
+  await cluster.member(3).stop();
+  await until(() => attempt('cluster retire m1 --dry-run').stderr.includes('"m3" cannot be reached'), 60_000, 'the obstacle');
+  expect(attempt('cluster retire m1 --yes').status).toBe(1);
+  expect(rows('list -c nL')).toEqual(['db,m1', 'idle,m1']);
 });

@@ -24,13 +24,15 @@ function routeNotes(view: View, { name }: NodeRecord): string[] {
 }
 
 export function addressNotes(view: View, node: NodeRecord): string[] {
-  const publishing = listInstancesOfMember(view, node.id).filter(
-    ({ expandedDevices }) => devicesOfType(expandedDevices, 'proxy').length > 0,
-  );
+  const instances = listInstancesOfMember(view, node.id);
+  const publishing = instances.filter(({ expandedDevices }) => devicesOfType(expandedDevices, 'proxy').length > 0);
   const forwards = listNetworkForwards(view).filter(({ member }) => member === node.name);
   return [
     ...routeNotes(view, node),
     ...(publishing.length === 0 ? [] : [`The published ports of ${fewOf(publishing.map(shown))} will be at the address of the new member`]),
     ...(forwards.length === 0 ? [] : [`The forwards of ${fewOf(forwards.map(({ listenAddress }) => listenAddress))} end with this server`]),
+    ...(instances.length === 0
+      ? []
+      : [`Take ${quote(node.name)} out of the files that name it. Terraform replaces an instance whose target changes`]),
   ];
 }

@@ -4,7 +4,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import { countInstancesByMember } from '@incus/db/repositories/cluster/cluster-groups.repository.js';
-import { getNode, listServers, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
+import { getNode, listNodes, listServers, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { requireSuccessor } from '../../cluster/members/succession.js';
@@ -14,6 +14,7 @@ import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { SlicedRead } from '../../core/sliced-read.js';
 import { StoreOf } from '../../core/store.port.js';
+import { absenceObstacles } from '../core/absent-members.js';
 import type { TaskPlanner } from '../core/task-runner.js';
 import { joined, type Task } from '../core/task.js';
 import { planDuties } from './duties.js';
@@ -53,7 +54,8 @@ export class MemberPlanner {
     const node = await this.store.read((view) => getNode(view, this.thisMember.name));
     const read = new SlicedRead(this.store);
     const notes = read.now(quorumNotes);
-    if (isWitness(node)) return joined([{ notes }]);
+    const absences = absenceObstacles(this.peers, read.now(listNodes));
+    if (absences.length > 0 || isWitness(node)) return joined([{ notes, obstacles: absences }]);
     const servers = read.now((view) => this.serversBeside(view, node));
     const successor = servers.find(({ id }) => id === successorId);
     if (successor === undefined)

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { hostOfRepository } from './own-repositories.js';
+import { hostOfRepository, isOwnHost } from './own-repositories.js';
 
 test.each([
   ['sftp:backup@One.example:/srv/backups', 'one.example'],
@@ -12,4 +12,8 @@ test.each([
   ['/srv/backups', ''],
 ])('the host of %s is "%s"', (url, host) => {
   expect(hostOfRepository(url)).toBe(host);
+});
+
+test('a name counts by the address that it resolves to', async () => {
+  expect([await isOwnHost('localhost'), await isOwnHost('127.0.1.1'), await isOwnHost('203.0.113.9')]).toEqual([true, true, false]);
 });

@@ -1,4 +1,5 @@
 /** Backup repositories that would go with a retiring server. This runs on that server. */
+import { lookup } from 'node:dns/promises';
 import { hostname, networkInterfaces } from 'node:os';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -15,9 +16,23 @@ export function hostOfRepository(url: string): string {
   return (found?.[1] ?? found?.[2] ?? '').toLowerCase();
 }
 
-function isOwnHost(host: string): boolean {
-  const addresses = Object.values(networkInterfaces()).flatMap((entries = []) => entries.map(({ address }) => address));
-  return [...addresses, 'localhost', hostname().toLowerCase()].includes(host);
+/** @throws If the name cannot be resolved. */
+export async function isOwnHost(host: string): Promise<boolean> {
+  if (host === hostname().toLowerCase()) return true;
+  const own = Object.values(networkInterfaces()).flatMap((entries = []) => entries.map(({ address }) => address));
+  return (await lookup(host, { all: true })).some(({ address }) => own.includes(address) || address.startsWith('127.'));
+}
+
+async function judgeRemote(subject: string, url: string): Promise<Partial<Task>> {
+  const unchecked = { notes: [`${subject} is at ${url}. If that is this server, copy it first`] };
+  // The settings of rclone name its host, and those of ssh can have a name that DNS does not know.
+  if (url.startsWith('rclone:')) return unchecked;
+  const host = hostOfRepository(url);
+  const isOwn = host !== '' && (await isOwnHost(host).catch(() => undefined));
+  if (isOwn === undefined) return unchecked;
+  return isOwn
+    ? { obstacles: [`${subject} is on this server. Copy it to a different one, delete it here, and create it with the new address`] }
+    : {};
 }
 
 /** @returns The IDs, or why there are none. */
@@ -32,19 +47,17 @@ export async function judgeRepository(
   { name, url }: BackupRepositoryRecord,
 ): Promise<Partial<Task>> {
   const subject = `Backup repository ${quote(name)}`;
-  if (isOwnHost(hostOfRepository(url)))
-    return { obstacles: [`${subject} is on this server. Copy it to a different one, delete it here, and create it with the new address`] };
-  if (!url.startsWith('/')) return {};
+  if (!url.startsWith('/')) return judgeRemote(subject, url);
   const own = await backupsOn(client, name, node.name);
-  // This server has none of it.
-  if (typeof own === 'string') return { notes: [`${subject} was not checked, because this server cannot read it: ${own}`] };
   for (const heir of heirs) {
     const theirs = await backupsOn(client, name, heir.name);
-    if (typeof theirs !== 'string' && [...own].every((id) => theirs.has(id)))
+    if (typeof theirs !== 'string' && (typeof own === 'string' || [...own].every((id) => theirs.has(id))))
       return {
         notes: [`${subject} is in ${url}, which member ${quote(heir.name)} reads too. If this server shares that directory, copy it first`],
       };
   }
+  if (typeof own === 'string')
+    return { obstacles: [`${subject} may be on this server, but no server reads it. Mend or delete it: ${own}`] };
   return {
     obstacles: [
       `Only this server has backup repository ${quote(name)}. Copy ${url} to a share, and mount that at the same path on the other servers`,

@@ -29,6 +29,8 @@ interface Concerned {
   readonly heir: NodeRecord | undefined;
   /** It is elsewhere, and has a complete replica on a third server. */
   readonly isSafe: boolean;
+  /** It has several replicas, and nobody takes the place of the retiring member. */
+  readonly isThinned: boolean;
 }
 
 function concernOf(view: View, { node, heirs }: Retirement, instance: InstanceRecord): Concerned[] {
@@ -41,7 +43,8 @@ function concernOf(view: View, { node, heirs }: Retirement, instance: InstanceRe
   const holders = new Set([instance.nodeId, ...[...plan.targets, ...listed].map(({ id }) => id)].filter((id) => id !== node.id));
   const free = allowed.find(({ id, name }) => !holders.has(id) && replicationRefusal(config, name) === undefined);
   const isSafe = instance.nodeId !== node.id && completeCopies(plan).some(({ nodeId }) => nodeId !== node.id);
-  return [{ instance, holders: holders.size, heir: holders.size < 2 ? free : undefined, isSafe }];
+  const isThinned = holders.size >= 2 && holders.size <= plan.targets.length && (!entries.includes(node.name) || holders.has(heirs[0].id));
+  return [{ instance, holders: holders.size, heir: holders.size < 2 ? free : undefined, isSafe, isThinned }];
 }
 
 /** The object that gives an instance its `replication.members`. */
@@ -85,6 +88,7 @@ export async function planReplicas(
   );
   const isBare = ({ holders, heir }: Concerned): boolean => holders < 2 && heir === undefined;
   const bare = concerned.filter(isBare).map(({ instance }) => shown(instance));
+  const thinned = concerned.filter(({ isThinned }) => isThinned).map(({ instance }) => shown(instance));
   const awaited = concerned.filter((one) => !one.isSafe && !isBare(one)).map(({ instance }) => instance);
   const wait: TaskStep = {
     lines: [`Wait for the new replicas of ${fewOf(awaited.map(shown))}`],
@@ -108,7 +112,12 @@ export async function planReplicas(
     },
     after: {
       steps: [...(awaited.length > 0 ? [wait] : []), ...(isNamed ? [rename] : [])],
-      notes: isNamed ? [`Take ${quote(node.name)} out of the files that set ${REPLICATION_MEMBERS}, such as those of Compose`] : [],
+      notes: [
+        ...(thinned.length === 0
+          ? []
+          : [`There will be one replica less of ${fewOf(thinned)}. To keep the number, extend ${REPLICATION_MEMBERS}`]),
+        ...(isNamed ? [`Take ${quote(node.name)} out of the files that set ${REPLICATION_MEMBERS}, such as those of Compose`] : []),
+      ],
     },
   };
 }

@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { dependentDisks } from '@incus/api/devices/devices.js';
 import { findInstanceById, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
+import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { findVolumeById } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MovableInstances } from '../../cluster/evacuation/movable-instances.js';
@@ -11,11 +12,12 @@ import { StoreOf } from '../../core/store.port.js';
 import type { Workflow, WorkflowKind } from '../../core/workflows/workflow-kind.js';
 import { Workflows } from '../../core/workflows/workflows.js';
 import { rootDisk } from '../../instances/core/device-selectors.js';
+import { isMeantToRun } from '../../instances/core/meant-to-run.js';
 import { hostShutdownMs } from '../../instances/lifecycle/power-actions.js';
 import { type Run, StackOperations } from '../../projects/stacks/stack-operations.js';
 import { idsOf } from '../../projects/stacks/workload-groups.js';
 import { onMember } from '../core/task.js';
-import type { MoveGroup } from './pool-content.js';
+import { type MoveGroup, usersOf } from './pool-content.js';
 import { unpinRoot } from './root-disks.js';
 
 export interface PoolMove {
@@ -32,6 +34,8 @@ interface State extends PoolMove {
   readonly volumes: readonly number[];
   /** Those that ran, and are started again. */
   readonly stopped: readonly number[];
+  /** Also those that wait for a restart, or for the restore of their member. */
+  readonly meantToRun: readonly number[];
 }
 
 type Moving = Workflow<State, Run>;
@@ -40,7 +44,7 @@ const poolOf = ({ expandedDevices }: InstanceRecord): string | undefined => root
 
 const setLastPower = (workflow: Moving, power: 'RUNNING' | 'STOPPED'): Promise<void> =>
   workflow.transaction((tx) => {
-    for (const id of workflow.state.stopped)
+    for (const id of workflow.state.meantToRun)
       if (findInstanceById(tx, id) !== undefined) patchInstanceConfig(tx, id, { 'volatile.last_state.power': power });
   });
 
@@ -78,7 +82,7 @@ export class GroupMoveWorkflow {
         ...volumes.map(({ id }) => ({ type: 'volume', id }) as const),
       ],
       onWait: () => run.progress('Waiting for a different run'),
-      state: { ...move, instances: idsOf(instances), roots: idsOf(roots), volumes: idsOf(volumes), stopped: [] },
+      state: { ...move, instances: idsOf(instances), roots: idsOf(roots), volumes: idsOf(volumes), stopped: [], meantToRun: [] },
       context: run,
       request: undefined,
     });
@@ -90,7 +94,8 @@ export class GroupMoveWorkflow {
     await workflow.hold([], { pausesRestarts: true });
     const instances = await this.find(state.instances);
     const running = await this.movable.running(instances);
-    await workflow.save({ stopped: state.instances.filter((id) => running.has(id)) });
+    const meantToRun = idsOf(instances.filter((one) => running.has(one.id) || isMeantToRun(one)));
+    await workflow.save({ stopped: state.instances.filter((id) => running.has(id)), meantToRun });
     for (const instance of instances.filter(({ id }) => running.has(id)).toReversed())
       await this.steps.carryOut(run.caller, instance.id, { kind: 'stop', graceMs: hostShutdownMs(instance) }, run.caller.signal);
   }
@@ -114,7 +119,9 @@ export class GroupMoveWorkflow {
       const volume = await this.store.read((view) => findVolumeById(view, id));
       if (volume?.pool !== from) continue;
       const url = link(volume.project, 'storage-pools', from, 'volumes', 'custom', volume.name);
-      const member = this.thisMember.isClustered ? volume.location : '';
+      // A volume that leaves a shared pool belongs on the member of its users.
+      const [user] = await this.store.read((view) => (sharedDriverOf(view, from) === undefined ? [] : usersOf(view, volume)));
+      const member = this.thisMember.isClustered ? (user ?? volume).location : '';
       await run.steps.take({ type: 'send', method: 'POST', url: onMember(url, member), body: { name: volume.name, pool: to } });
     }
   }
@@ -124,9 +131,13 @@ export class GroupMoveWorkflow {
   }
 
   private async finish({ context: run, state }: Moving): Promise<void> {
-    // A cancel must not leave them stopped.
-    await this.steps.resume(run.caller, await this.find(state.stopped), new AbortController().signal);
-    for (const instance of await this.find(state.roots)) if (poolOf(instance) === state.to) await unpinRoot(run, instance);
+    try {
+      // A cancel must not leave them stopped.
+      await this.steps.resume(run.caller, await this.find(state.stopped), new AbortController().signal);
+    } finally {
+      // No later plan finds an instance that has moved.
+      for (const instance of await this.find(state.roots)) if (poolOf(instance) === state.to) await unpinRoot(run, instance);
+    }
   }
 
   private find(ids: readonly number[]): Promise<InstanceRecord[]> {

@@ -3,7 +3,7 @@ import { isKeptReady } from '@incus/api/instances/lifetime.js';
 import { hasStatus } from '@incus/client/api-error.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { holdersOf } from '@incus/db/repositories/admission/disk-volumes.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { MovableInstances } from '../../cluster/evacuation/movable-instances.js';
 import { link } from '../../core/access/caller.js';
@@ -34,8 +34,8 @@ export class GroupSteps {
     const parts: Partial<Task>[] = [];
     for (const group of groups) {
       const [first] = group.instances;
-      const isReady = first !== undefined && isKeptReady(first.config);
-      parts.push(isReady ? replacement(first) : await this.move(client, pools, group, running));
+      const isReady = first !== undefined && isKeptReady(first.config) && group.volumes.length === 0;
+      parts.push(isReady ? replacement(this.store, first) : await this.move(client, pools, group, running));
     }
     return joined(parts);
   }
@@ -74,11 +74,16 @@ async function movesLive(client: IncusClient, { instances, volumes }: MoveGroup,
 }
 
 /** It is ephemeral, and its member creates the next one by the changed profile. */
-const replacement = (instance: InstanceRecord): Partial<Task> => ({
+const replacement = (store: Store, instance: InstanceRecord): Partial<Task> => ({
   steps: [
     {
       lines: [`Replace instance ${shown(instance)}, which is kept ready for runs`],
-      make: (run) => run.steps.take({ type: 'stop', url: link(instance.project, 'instances', instance.name, 'state'), seconds: 1 }),
+      async make(run) {
+        // A run may have taken it since the plan.
+        const now = await store.read((view) => findInstanceById(view, instance.id));
+        if (now !== undefined && isKeptReady(now.config))
+          await run.steps.take({ type: 'stop', url: link(now.project, 'instances', now.name, 'state'), seconds: 1 });
+      },
     },
   ],
 });

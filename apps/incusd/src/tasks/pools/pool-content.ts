@@ -41,7 +41,7 @@ export async function contentOf(read: SlicedRead, pool: StoragePoolRecord): Prom
   };
 }
 
-const usersOf = (view: View, volume: StorageVolumeRecord): InstanceRecord[] =>
+export const usersOf = (view: View, volume: StorageVolumeRecord): InstanceRecord[] =>
   holdersOf(view, volume).flatMap(({ id = 0 }) => findInstanceById(view, id) ?? []);
 
 /** The users of a volume stop together, and so do the services of a stack that have data in the pool. */

@@ -2,6 +2,7 @@
 import { isOfRun } from '@incus/api/instances/lifetime.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { shellCommand } from '@incus/base/shell-command.js';
+import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { divergedReplicasIn } from '@incus/db/repositories/replication/replicas.repository.js';
 import { bucketBackups } from '@incus/db/repositories/storage/exports.repository.js';
@@ -38,13 +39,15 @@ export function driverObstacles(view: View, { from, to }: Pools, { instances, pr
   ];
 }
 
-export function volumeObstacles(view: View, { from, to }: Pools, volume: StorageVolumeRecord): string[] {
+/** @param isOfDaemon A daemon uses it, so it cannot be renamed. */
+export function volumeObstacles(view: View, { from, to }: Pools, volume: StorageVolumeRecord, isOfDaemon: boolean): string[] {
   const key = { ...volume, nodeId: volume.nodeId ?? 0 };
   const there = { ...key, pool: to.name };
   const isTaken = isSharedPool(to)
     ? membersOfVolume(view, there).length > 0 || membersOfVolume(view, key).length > 1
     : findStorageVolume(view, there) !== undefined;
-  const rename = shellCommand('incus', 'storage', 'volume', 'rename', from.name, volume.name, 'NAME', ...projectFlag(volume.project));
+  const flags = [...(listServers(view).length > 1 && volume.location ? ['--target', volume.location] : []), ...projectFlag(volume.project)];
+  const rename = shellCommand('incus', 'storage', 'volume', 'rename', (isOfDaemon ? to : from).name, volume.name, 'NAME', ...flags);
   return isTaken ? [`Pool ${quote(to.name)} would have two volumes ${shown(volume)}. Rename one: ${rename}`] : [];
 }
 

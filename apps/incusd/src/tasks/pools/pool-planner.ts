@@ -19,11 +19,13 @@ import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js'
 import { SlicedRead } from '../../core/sliced-read.js';
 import { StoreOf } from '../../core/store.port.js';
 import { BucketMoves } from '../../storage/buckets/bucket-moves.js';
+import { absenceObstacles } from '../core/absent-members.js';
 import { type DaemonVolume, daemonVolumesOf, setDaemonVolume } from '../core/daemon-volumes.js';
 import { updateReplicas } from '../core/replica-waits.js';
 import { fewOf, joined, onMember, shown, type Task, type TaskStep } from '../core/task.js';
 import { GroupSteps } from './group-steps.js';
 import { contentOf, groupsOf, type PoolContent } from './pool-content.js';
+import { poolNotes } from './pool-notes.js';
 import { bucketObstacles, driverObstacles, type Pools, volumeObstacles } from './pool-obstacles.js';
 import { planGrants } from './project-grants.js';
 import { hasOwnRoot, moveProfileRoot, pinRoot } from './root-disks.js';
@@ -43,19 +45,19 @@ export class PoolPlanner {
   /** @throws Fault `not-found`, `invalid` */
   async plan(caller: Caller, post: EmptyPoolPost): Promise<Task> {
     const pools = await this.store.read((view) => poolsOf(view, post));
-    const absent = this.store.readNow(listServers).filter((node) => !this.peers.isReachable(node));
-    if (absent.length > 0)
-      return joined([{ obstacles: absent.map(({ name }) => `Cluster member ${quote(name)} cannot be reached. Start it, or remove it`) }]);
+    const absences = absenceObstacles(this.peers, this.store.readNow(listServers));
+    if (absences.length > 0) return joined([{ obstacles: absences }]);
     const [from, to] = [pools.from.name, pools.to.name];
     const read = new SlicedRead(this.store);
     const client = this.requests.clientOf(caller).useProject('');
     const content = await contentOf(read, pools.from);
     const ofDaemons = await this.daemonVolumesIn(client, content);
-    const volumes = content.volumes.filter(({ id }) => !ofDaemons.some(({ volume }) => volume.id === id));
+    const isOfDaemon = ({ id }: { readonly id: number }): boolean => ofDaemons.some(({ volume }) => volume.id === id);
+    const volumes = content.volumes.filter((volume) => !isOfDaemon(volume));
     const projects = new Set([...content.instances, ...volumes, ...content.buckets, ...content.profiles].map(({ project }) => project));
     const task = joined([
       { obstacles: read.now((view) => driverObstacles(view, pools, content)) },
-      { obstacles: (await read.map(content.volumes, (view, volume) => volumeObstacles(view, pools, volume))).flat() },
+      { obstacles: (await read.map(content.volumes, (view, volume) => volumeObstacles(view, pools, volume, isOfDaemon(volume)))).flat() },
       { obstacles: (await read.map(content.buckets, bucketObstacles)).flat() },
       ...(await read.map([...projects], (view, project) => planGrants(getProject(view, project), from, to))),
       { steps: this.profileSteps(pools, content) },
@@ -64,10 +66,7 @@ export class PoolPlanner {
       { steps: ofDaemons.map((one) => daemonVolumeStep(one, to)) },
     ]);
     if (task.steps.length === 0) return joined([task, await this.leftovers(read, pools)]);
-    return joined([
-      task,
-      { notes: [`Change the files that name pool ${quote(from)}, such as those of Compose and Terraform, to ${quote(to)}`] },
-    ]);
+    return joined([task, { notes: await poolNotes(read, pools, content) }]);
   }
 
   private async daemonVolumesIn(client: IncusClient, { volumes }: PoolContent): Promise<DaemonVolume[]> {

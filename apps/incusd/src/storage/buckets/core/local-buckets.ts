@@ -99,7 +99,11 @@ export class LocalBuckets {
   readAlone(bucket: BucketRecord, signal: AbortSignal, work: (objects: AsyncIterable<CarriedObject>) => Promise<void>): Promise<void> {
     return this.open.whileClosed(bucket, async () => {
       const objects = objectsOf(await this.open.storeOf(bucket, signal), signal);
-      await work(objects).finally(() => objects.return(undefined));
+      try {
+        await work(objects);
+      } finally {
+        await objects.return(undefined);
+      }
     });
   }
 
