@@ -5,6 +5,7 @@ import { runInNewContext } from 'node:vm';
 import { brotliDecompressSync, gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { writeManual } from './manual.mjs';
+import { SEARCH_TITLES } from './search-titles.mjs';
 import { find, indexOf } from './theme/ranking.js';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -176,11 +177,18 @@ describe('the real manual', () => {
       ['a word that is half typed', 'replic', '/protection/replication.html'],
       ['a topic that is also a command', 'upgrade version', '/start/upgrading.html'],
       ['a row of a table of tasks', 'copy files container', '/start/first-server.html'],
+      ['a topic in bold that begins a paragraph', 'delete old backups', '/protection/backups.html'],
+      ['a rare word that is not the topic', 'clean unused images', '/instances/images-and-remotes.html'],
+      ['a further title', 'anti affinity', '/clusters/placement.html'],
       ['a pasted message', 'No root device could be found', '/start/troubleshooting.html'],
       ['a key', 'boot.autostart', '/reference/configuration.html'],
       ['a command', 'incus stack up', '/reference/commands.html'],
     ])('understands %s: "%s" finds %s first', (_kind, query, url) => {
       expect(find(index, query)[0]?.url).toBe(url);
+    });
+
+    test('further titles belong to pages that exist: edit tools/docs/search-titles.mjs', () => {
+      expect(Object.keys(SEARCH_TITLES).filter((page) => !hasContent(`/${page}.html`))).toEqual([]);
     });
 
     test.each(['', 'how do I', 'xyzzy', '(['])('finds nothing for "%s"', (query) => {

@@ -10,6 +10,8 @@ import { Marked } from 'marked';
  * @property {(href: string) => string} image
  */
 
+/** Bold words that begin a paragraph and name its topic, unlike a bold sentence. */
+const RUN_IN_HEADING = /^\S+( \S+){0,2}\.$/;
 /** The first column of a table whose rows each answer a question. */
 const QUESTION_COLUMN = /^(To|Message|Symptom|Warning)\b/;
 
@@ -56,7 +58,7 @@ class Outline {
   }
 
   /**
-   * A row that answers a question of its own, such as one with a symptom. It leads to its section.
+   * A row or paragraph that answers a question of its own, such as one with a symptom. It leads to its section.
    * @param {string} question
    * @param {string} text
    */
@@ -96,6 +98,9 @@ function rendererFor(outline, links) {
       return `<h${depth} id="${anchor}">${this.parser.parseInline(tokens)}${link}</h${depth}>\n`;
     },
     paragraph({ tokens }) {
+      const [first, ...rest] = tokens;
+      if (first?.type === 'strong' && RUN_IN_HEADING.test(textOf([first])))
+        outline.addAnswer(textOf([first]).slice(0, -1), textOf(rest).trim());
       outline.addText(textOf(tokens));
       return false;
     },

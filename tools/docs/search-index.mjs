@@ -1,4 +1,5 @@
 /** What the search of the manual loads: the text of the pages for users, and how much each page counts. */
+import { SEARCH_TITLES } from './search-titles.mjs';
 import { isInternal } from './sidebar.mjs';
 
 /**
@@ -24,6 +25,7 @@ export function searchIndexOf(pages, sidebar, base) {
     .map(({ file, title, sections }) => {
       const url = `${base}${file}`;
       const weight = WEIGHTS.find(([files]) => files.test(file))?.[1] ?? 1;
-      return { url, title, summary: summaries.get(url) ?? '', weight, sections };
+      const aliases = SEARCH_TITLES[file.replace(/\.html$/, '')]?.split(', ') ?? [];
+      return { url, title, aliases, summary: summaries.get(url) ?? '', weight, sections };
     });
 }

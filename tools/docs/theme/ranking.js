@@ -7,6 +7,7 @@ import { stemsOf } from './words.js';
  * @typedef {object} Page
  * @property {string} url
  * @property {string} title
+ * @property {string[]} aliases Further titles.
  * @property {string} summary Its line in the list of all pages.
  * @property {number} weight Pages that explain count more than those that list.
  * @property {Section[]} sections
@@ -14,17 +15,17 @@ import { stemsOf } from './words.js';
  * @typedef {{ stems: string, weight: number }} Spelling Of a term, as a field would contain it.
  * @typedef {readonly Spelling[]} Term A word or phrase of the query.
  * @typedef {{ hit: Hit, name: string, heading: string, text: string }} IndexedSection
- * @typedef {{ weight: number, title: string, summary: string, text: string, sections: IndexedSection[] }} IndexedPage
+ * @typedef {{ weight: number, title: string, titles: string[], summary: string, topics: string, text: string, sections: IndexedSection[] }} IndexedPage
  */
 
 /** What a match counts, by its place. */
-const PLACE = { title: 3, summary: 2, heading: 3, section: 2, page: 2 };
+const PLACE = { title: 3, summary: 2, heading: 3, section: 2, page: 2, wholeTitle: 5 };
 /** What a match counts beside one of the typed word. */
 const SPELLING = { synonym: 0.75, beginning: 0.5 };
 /** Lengths in characters. A longer text needs more matches for the same score. */
 const USUAL_LENGTH = { section: 500, page: 4000 };
-/** The row of a key or an option explains less than a section. */
-const KEY_ROW_WEIGHT = 0.8;
+/** The row of a key, and the "Limits" that end each feature page, explain less than other sections. */
+const SIDE_NOTE = { anchor: /:|^limits$/, weight: 0.75 };
 const SECTIONS_OF_A_PAGE_MAX = 3;
 
 /** The spaces at both ends let `includes` match whole words. @param {readonly string[]} stems */
@@ -43,18 +44,21 @@ for (const line of SYNONYMS) {
 
 /** @param {readonly Page[]} pages @returns {IndexedPage[]} */
 export const indexOf = (pages) =>
-  pages.map(({ url, title, summary, weight, sections }) => {
+  pages.map(({ url, title, aliases, summary, weight, sections }) => {
     const indexed = sections.map((section) => {
       // The heading of a table row ends with its section.
       const name = section.heading.replace(/ \(.*\)$/, '');
       return { hit: { ...section, url, title }, name: name.toLowerCase(), heading: fieldOf(name), text: fieldOf(section.text) };
     });
-    const text = indexed.map((section) => section.heading + section.text).join('');
-    return { weight, title: fieldOf(title), summary: fieldOf(summary), text, sections: indexed };
+    const titles = [title, ...aliases].map(fieldOf);
+    const about = fieldOf(summary) + titles.join('');
+    const text = about + indexed.map((section) => section.heading + section.text).join('');
+    const topics = weight < 1 ? '' : about + indexed.map(({ heading }) => heading).join('');
+    return { weight, title: fieldOf(title), titles, summary: about, topics, text, sections: indexed };
   });
 
-/** @param {string} query @returns {Term[]} */
-function termsOf(query) {
+/** @param {readonly IndexedPage[]} index @param {string} query @returns {Term[]} */
+function termsOf(index, query) {
   const rest = stemsOf(query);
   const terms = [];
   while (rest.length > 0) {
@@ -62,7 +66,8 @@ function termsOf(query) {
     const synonyms = [...new Set(WRITTEN.get(stems))].filter((each) => each !== stems);
     const term = [{ stems, weight: 1 }, ...synonyms.map((each) => ({ stems: each, weight: SPELLING.synonym }))];
     // The user may still be typing the last word.
-    if (rest.length === 0 && synonyms.length === 0) term.push({ stems: stems.trimEnd(), weight: SPELLING.beginning });
+    const isWhole = synonyms.length > 0 || index.some(({ topics }) => topics.includes(stems));
+    if (rest.length === 0 && !isWhole) term.push({ stems: stems.trimEnd(), weight: SPELLING.beginning });
     terms.push(term);
   }
   return terms;
@@ -97,9 +102,15 @@ function scoredSections(page, terms, shares, typed) {
     used: PLACE.page * frequency(term, page.text, USUAL_LENGTH.page),
   }));
   if (ofPage.every(({ used }) => used === 0)) return [];
+  // Best is a title that has all of the query, and nothing else.
+  const fits = page.titles.map(
+    (title) => partNamed(terms, title) * sum(terms.map((term, index) => presence(term, title) * (shares[index] ?? 0))),
+  );
+  const ofTitle = PLACE.wholeTitle * Math.max(...fits);
   const phrase = fieldOf(typed);
-  return page.sections.flatMap(({ hit, name, heading, text }) => {
-    let [score, covered, isMatch] = [0, 0, false];
+  return page.sections.flatMap(({ hit, name, heading, text }, place) => {
+    // The top of a page stands for its titles.
+    let [score, covered, isMatch] = [ofTitle, 0, place === 0 && ofTitle > 0];
     for (const [index, term] of terms.entries()) {
       const [{ named, used } = { named: 0, used: 0 }, share = 0] = [ofPage[index], shares[index]];
       const [inHeading, inText] = [PLACE.heading * presence(term, heading), PLACE.section * frequency(term, text, USUAL_LENGTH.section)];
@@ -111,10 +122,10 @@ function scoredSections(page, terms, shares, typed) {
     if (!isMatch) return [];
     const hasPhrase = terms.length > 1 && (heading.includes(phrase) || text.includes(phrase));
     // A long phrase is a pasted message.
-    score += partNamed(terms, heading) + partNamed(terms, page.title) + (hasPhrase ? terms.length ** 2 / 4 : 0);
+    score += partNamed(terms, heading) + (hasPhrase ? terms.length ** 2 / 4 : 0);
     // A key, a flag or a command that is typed in full leads to its entry in the reference.
     const isEntry = name === typed && /^(incus|-|@)|[._]/.test(name);
-    const weight = page.weight * (hit.anchor.includes(':') ? KEY_ROW_WEIGHT : 1);
+    const weight = page.weight * (SIDE_NOTE.anchor.test(hit.anchor) ? SIDE_NOTE.weight : 1);
     return [{ hit, score: (isEntry ? 100 : 0) + score * covered ** 2 * weight }];
   });
 }
@@ -127,10 +138,12 @@ function firstOfItsAnchor() {
 
 /** A section need not have every word, but one that lacks a rare word comes late. @param {readonly IndexedPage[]} index @param {string} query */
 export function find(index, query) {
-  const terms = termsOf(query);
+  const terms = termsOf(index, query);
   const rarities = terms.map((term) => {
     const count = index.filter((page) => presence(term, page.text) > 0).length;
-    return count === 0 ? 0 : Math.log(2 + index.length / count);
+    // A word of no heading, such as "unused" or "quickly", is rare without being the topic.
+    const isTopic = index.some((page) => presence(term, page.topics) > 0);
+    return count === 0 ? 0 : Math.sqrt(Math.log(2 + index.length / count)) * (isTopic ? 1 : 0.5);
   });
   const shares = rarities.map((rarity) => rarity / sum(rarities));
   const typed = query.trim().toLowerCase().replace(/\s+/g, ' ');

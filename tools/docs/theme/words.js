@@ -1,7 +1,7 @@
 /** Reduces a text or a query to the words that the search compares. */
 
 const FILLERS = new Set(
-  'a an and are as at be by can do does for from how i if in into is it its me my of on or our so that the their this to we what when where which with you your'.split(
+  'a an and are as at be by can do does for from how i if in inside into is it its me my of on or our so that the their this to we what when where which with within you your'.split(
     ' ',
   ),
 );
