@@ -94,7 +94,7 @@ withBrowser('in the browser', () => {
       await tenant.click('Show the plan');
       await tenant.seesError('restricted.devices.proxy');
     });
-    allow('restricted.devices.proxy=allow');
+    allow('restricted.devices.proxy=ports');
     for (const [quota, greedy] of Object.entries(greedyFiles(file)))
       await step(tenant, quota, async () => {
         await tenant.fill('compose.yaml', greedy);

@@ -9,7 +9,7 @@ import { type Quota, quotasOf } from '../text/quotas.js';
 export function useAllowed(project?: string): (key: string) => boolean {
   const session = useSession();
   const config = useApi<Project>(path`/1.0/projects/${project ?? session.project}?x-without-users=true`).data?.config ?? {};
-  return (key) => !isRestrictedProject(config) || restriction(config, key) === 'allow';
+  return (key) => !isRestrictedProject(config) || ['allow', 'ports'].includes(restriction(config, key));
 }
 
 /** The quotas that a project has, by default the current one. None while they load, or if the user may not see them. */

@@ -86,7 +86,7 @@ const RESTRICTIONS: Readonly<Record<string, Check>> = {
   'restricted.devices.gpu': blockOr(),
   'restricted.devices.usb': blockOr(),
   'restricted.devices.pci': blockOr(),
-  'restricted.devices.proxy': blockOr(),
+  'restricted.devices.proxy': blockOr('ports'),
   'restricted.devices.nic': blockOr('managed'),
   'restricted.devices.disk': blockOr('managed'),
   'restricted.devices.disk.paths': optional(listOf(isAbsolutePath)),

@@ -65,7 +65,10 @@ export const PROJECT_TEXTS: KeyTexts = {
   'restricted.devices.infiniband': allowed('InfiniBand devices may be attached'),
   'restricted.devices.nic': ['Which networks may be used: all (`allow`), managed ones (`managed`) or none (`block`).', '`managed`'],
   'restricted.devices.pci': allowed('PCI devices may be passed through'),
-  'restricted.devices.proxy': allowed('proxy devices may be attached'),
+  'restricted.devices.proxy': [
+    'Which proxy devices may be attached: none (`block`), those from a port of the host to a port of a container, without NAT (`ports`), or all (`allow`), which is as good as root.',
+    '`block`',
+  ],
   'restricted.devices.unix-block': allowed('block devices of the host may be attached'),
   'restricted.devices.unix-char': allowed('character devices of the host may be attached'),
   'restricted.devices.unix-hotplug': allowed('`unix-hotplug` devices may be attached'),

@@ -123,6 +123,11 @@ export function requireFewProxyPorts(devices: Readonly<DevicesMap>, stored: Read
   requireAtMost('NAT proxy ports that are mapped one by one', single, LIST_LIMITS.singlePorts, () => portsOf(stored).single);
 }
 
+/** Whether a proxy only relays a free port of the host into its instance. NAT could take the port of a service of the host. */
+export function isPublishedPort(device: Readonly<ConfigMap>): boolean {
+  return hostSideOf(device) !== undefined && !isTrue(device.nat) && /^(tcp|udp):/.test(device.connect ?? '');
+}
+
 /** The TCP or UDP ports that a device takes on the host, if any. */
 export function hostSideOf({ type, bind = '', listen = '' }: Readonly<Record<string, string>>) {
   const side = type === 'proxy' && ['', 'host'].includes(bind) ? parseProxySide(listen) : '';

@@ -42,7 +42,7 @@ const HARMLESS = /^restricted\.(backups|snapshots|cluster\.target)$/;
 
 function lifting(project: string, key: string): RemedyAction {
   const risk = HARMLESS.test(key) ? '' : ', which weakens the isolation of the project';
-  if (!LISTS.test(key)) return setting(project, `allow it with ${key}${risk}`, `${key}=allow`);
+  if (!LISTS.test(key)) return setting(project, `allow it with ${key}${risk}`, key.includes('=') ? key : `${key}=allow`);
   return {
     label: `As an administrator, add it to ${key}`,
     command: shellCommand('incus', 'project', 'edit', project),
@@ -50,7 +50,7 @@ function lifting(project: string, key: string): RemedyAction {
   };
 }
 
-/** @param keys The restrictions that can allow it. @param field What the tenant can change instead. */
+/** @param keys The restrictions that can allow it, each with its value unless that is `allow`. @param field What the tenant can change instead. */
 export const restrictedBy = (project: string, keys: readonly string[], field = ''): RefusalDetail =>
   because(
     'restricted',

@@ -8,6 +8,7 @@ import type { ProjectContents } from './project-limits.js';
 import { parseRawIdmap, type RawIdmapEntry } from '../values/raw-idmap.js';
 import { REPLICATION_MEMBERS } from '../instances/replication.js';
 import { isTmpfsDisk } from '../devices/devices.js';
+import { isPublishedPort } from '../devices/proxy-device.js';
 import { instanceConfigKey } from '../instances/instance-config-keys.js';
 import { restrictedBy } from './project-remedies.js';
 
@@ -180,18 +181,18 @@ const PLAIN_DEVICES: Readonly<Record<string, string>> = {
   gpu: 'GPU devices are forbidden',
   usb: 'USB devices are forbidden',
   pci: 'PCI devices are forbidden',
-  proxy: 'Proxy devices are forbidden',
 };
 
 interface Refusal {
   readonly reason: string;
-  /** The restriction that can allow it. */
+  /** The restriction that can allow it, with its value unless that is `allow`. */
   readonly by: string;
 }
 
 const NICS = 'restricted.devices.nic';
 const DISKS = 'restricted.devices.disk';
 const NETWORKS = 'restricted.networks.access';
+export const PROXIES = 'restricted.devices.proxy';
 
 /** Why a device is forbidden, or undefined. */
 function deviceRefusal(restrictions: ConfigMap, device: Readonly<Record<string, string>>): Refusal | undefined {
@@ -200,7 +201,16 @@ function deviceRefusal(restrictions: ConfigMap, device: Readonly<Record<string, 
   const by = `restricted.devices.${type}`;
   if (plain !== undefined) return restriction(restrictions, by) === 'allow' ? undefined : { reason: plain, by };
   if (type === 'nic') return nicRefusal(restrictions, device);
+  if (type === 'proxy') return proxyRefusal(restrictions, device);
   return type === 'disk' ? diskRefusal(restrictions, device) : undefined;
+}
+
+/** With `allow`, a proxy can connect as root to any socket of the host, also to that of the daemon. */
+function proxyRefusal(restrictions: ConfigMap, device: Readonly<Record<string, string>>): Refusal | undefined {
+  const [rule, isPort] = [restriction(restrictions, PROXIES), isPublishedPort(device)];
+  if (rule === 'allow' || (rule === 'ports' && isPort)) return undefined;
+  if (rule === 'ports') return { reason: 'Only proxy devices from a port of the host to a port of a container are allowed', by: PROXIES };
+  return { reason: 'Proxy devices are forbidden', by: isPort ? `${PROXIES}=ports` : PROXIES };
 }
 
 function nicRefusal(restrictions: ConfigMap, device: Readonly<Record<string, string>>): Refusal | undefined {

@@ -10,6 +10,7 @@ import { EGRESS_KEY, egressKindOf, parseEgressList } from '@incus/api/instances/
 import { OCI_NETWORK_RULES } from '@incus/api/instances/oci-network.js';
 import { OCI_PROCESS_RULES } from '@incus/api/instances/oci-process.js';
 import { EXIT_STATUS_KEY, RESTART_POLICY_KEY } from '@incus/api/instances/restart-policy.js';
+import { PROXIES } from '@incus/api/projects/project-restrictions.js';
 import { loggingTargets } from '@incus/api/server/logging-config.js';
 import { DEFAULT_HOST, parseRoutes, ROUTES_KEY } from '@incus/api/ingress/route-config.js';
 import type { CallName } from './internal-calls.js';
@@ -152,6 +153,8 @@ const egressBeyondNames: Uses = ({ config }) =>
     .filter((name) => parseEgressList(config[name]).some((rule) => egressKindOf(rule.name) !== 'name'))
     .map((name) => `an address or an instance in ${name}`);
 
+const onlyPorts: Uses = ({ config }) => (config[PROXIES] === 'ports' ? [`${PROXIES} to ports`] : []);
+
 /** Keys, values and device options. Cluster members are not checked against them. */
 export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] = [
   // With it, members also send and need the forwarded headers for the caller's certificate and claims.
@@ -177,6 +180,7 @@ export const NEWER_SETTINGS: readonly (readonly [uses: Uses, schema: number])[] 
   [key('notifications.always_resolved'), 26],
   [keysBelow(`${ROUTES_KEY}.`), 26],
   [defaultRoute, 26],
+  [onlyPorts, 26],
   [egressBeyondNames, 26],
   ...['private_visitors', 'proxy_protocol', 'public_', 'trusted_proxies'].map((name) => [keysBelow(`ingress.${name}`), 26] as const),
   [keysBelow('apply.'), 25],

@@ -24,7 +24,7 @@ function rootWarningOf(view: View, { role, type, project }: AuthRole): string | 
   const start = `The role ${role} in project ${quote(project)} is as good as root on the server`;
   if (type === 'project' && role !== 'operator') return `${start}, because it can lift the project's restrictions. Grant operator instead`;
   const config = findProject(view, project)?.config ?? {};
-  const ways = waysToRoot(config).map((key) => `${key}=allow`);
+  const ways = waysToRoot(config).map((key) => `${key}=${config[key]}`);
   if (isRestrictedProject(config)) return ways.length === 0 ? undefined : `${start}, because the project has ${ways.join(' and ')}`;
   return `${start}, because the project is not restricted. To restrict it, run: ${shellCommand('incus', 'project', 'set', project, 'restricted=true')}`;
 }

@@ -34,6 +34,7 @@ const KEY_TEXTS: Readonly<Record<string, (value: string) => string>> = {
   'restricted.backups': () => 'Allow exports',
   'restricted.backups.repositories': (names) => `Allow backups to ${quote(names)}`,
   'restricted.cluster.groups': (names) => `Allow instances and replicas in cluster group ${quote(names)}`,
+  'restricted.devices.proxy': () => 'Allow containers to publish ports of the host',
   'restricted.ingress.domains': (domains) => `Allow routes in ${domains}`,
   'restricted.snapshots': () => 'Allow snapshots',
 };

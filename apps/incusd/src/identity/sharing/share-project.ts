@@ -1,7 +1,7 @@
 /** The keys that a shared project gets, and what in it stands against them. */
 import { Fault, invalid } from '@incus/base/fault.js';
-import { checkNewLimits, type ProjectContents } from '@incus/api/projects/project-limits.js';
-import { checkRestrictions, isRestrictedProject, listed } from '@incus/api/projects/project-restrictions.js';
+import { checkNewLimits, type CountedInstance, type ProjectContents } from '@incus/api/projects/project-limits.js';
+import { checkRestrictions, isRestrictedProject, listed, PROXIES } from '@incus/api/projects/project-restrictions.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { validateChanges } from '@incus/api/values/stored-values.js';
@@ -12,6 +12,7 @@ import { projectContents } from '@incus/db/repositories/projects/project-content
 import type { ProjectRecord } from '@incus/db/repositories/projects/projects.repository.js';
 import { storagePoolNames } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { isMeantToRun } from '../../instances/core/meant-to-run.js';
 import { checkProjectConfig, withInitialFeatures } from '../../projects/project-config.js';
 import { withoutEmpty } from '../../projects/stacks/differences.js';
 import { waysToRoot } from '../../projects/ways-to-root.js';
@@ -40,8 +41,10 @@ export function planProject(view: View, project: ProjectRecord | undefined, aske
   validateChanges(config, before, (keys) => checkProjectConfig(keys, storagePoolNames(view)));
   for (const name of listed(asked, REPOSITORIES)) getBackupRepository(view, name);
   const [way] = waysToRoot(config);
-  if (way !== undefined)
-    throw invalid(`With ${way}=allow, the colleague could become root on the server. Set that key to an empty value: ${way}=`);
+  if (way !== undefined) {
+    const remedy = way === PROXIES ? `To allow published ports only, set ${way}=ports` : `Set that key to an empty value: ${way}=`;
+    throw invalid(`With ${way}=${config[way]}, the colleague could become root on the server. ${remedy}`);
+  }
   if (project !== undefined) requireFitting({ ...projectContents(view, project.name), project: { ...project, config } }, changed);
   return { keys: Object.fromEntries(changed.sort().map((key) => [key, config[key] ?? ''])), config };
 }
@@ -66,7 +69,7 @@ function requireFitting(contents: ProjectContents, changed: readonly string[]): 
     ...contents.volumes.map((volume) => ({ ...none, volumes: [volume] })),
   ];
   const checks = [...parts.map((part) => () => checkRestrictions(part)), () => checkNewLimits(contents, changed)];
-  const violations = checks.flatMap(refusalOf);
+  const violations = [...checks.flatMap(refusalOf), ...contents.instances.filter(isStillPrivileged).map(restartAdvice)];
   if (violations.length === 0) return;
   const hidden = violations.length - VIOLATIONS_SHOWN_MAX;
   const lines = [...violations.slice(0, VIOLATIONS_SHOWN_MAX), ...(hidden > 0 ? [`and ${hidden} more`] : [])];
@@ -74,6 +77,12 @@ function requireFitting(contents: ProjectContents, changed: readonly string[]): 
     `Project ${quote(contents.project.name)} cannot be shared, and nothing was changed. Mend these, or share a new project:\n- ${lines.join('\n- ')}`,
   );
 }
+
+/** A container keeps the ID map of its start, whatever its keys say since. */
+const isStillPrivileged = ({ type, config }: CountedInstance): boolean =>
+  type === 'container' && isMeantToRun({ config }) && config['volatile.idmap.current'] === '[]' && !isTrue(config['security.privileged']);
+
+const restartAdvice = ({ name }: CountedInstance): string => `Container ${quote(name)} stays privileged until you restart it`;
 
 function refusalOf(check: () => void): string[] {
   try {

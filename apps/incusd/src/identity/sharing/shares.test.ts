@@ -2,6 +2,7 @@ import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { AuthLogin, AuthLoginLink } from '@incus/api/access/auth-login.js';
 import type { AuthClientToken, AuthRecoveryCodes, SharePlan, SharesPost } from '@incus/api/access/sharing.js';
 import type { Project } from '@incus/api/projects/project.js';
+import { findInstance, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import { listWorkflows } from '@incus/db/repositories/workflows/workflows.repository.js';
 import { type Answer, DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
 import { LoginBrowser } from '../../../../../test/fixtures/login-browser.js';
@@ -86,6 +87,13 @@ test('a project that breaks the restrictions is refused with each object, and st
 
   await slice.ok('DELETE', '/1.0/profiles/nested?project=old');
   await slice.ask('PATCH', '/1.0/instances/a?project=old', { config: { 'security.privileged': 'false' } });
+  const setPower = (power: string): Promise<void> =>
+    slice.store.transaction(async (tx) =>
+      patchInstanceConfig(tx, findInstance(tx, 'old', 'a')!.id, { 'volatile.last_state.power': power, 'volatile.idmap.current': '[]' }),
+    );
+  await setPower('RUNNING');
+  expect((await plan({ project: 'old', name: 'bob' })).error).toContain('"a" stays privileged until you restart it');
+  await setPower('STOPPED');
   await share('old', 'bob');
   expect(await configOf('old')).toEqual({ ...before, restricted: 'true', 'restricted.backups': 'allow', 'restricted.snapshots': 'allow' });
 });
@@ -102,10 +110,32 @@ test('bad input, and every share that would give root, is refused with the reaso
     [{ config: { restricted: 'false' } }, 'always restricted'],
     [{ config: { 'restricted.containers.privilege': 'allow' } }, 'could become root'],
     [{ config: { 'restricted.devices.disk': 'allow' } }, 'could become root'],
+    [{ config: { 'restricted.devices.disk': 'allow', 'restricted.devices.disk.paths': '/srv,/srv/../var' } }, 'could become root'],
+    [{ config: { 'restricted.devices.proxy': 'allow' } }, 'restricted.devices.proxy=ports'],
+    [{ config: { 'restricted.idmap.uid': '1000,0-10' } }, 'could become root'],
     [{ config: { 'limits.memory': 'much' } }, 'limits.memory'],
     [{ config: { 'restricted.backups.repositories': 'none' } }, 'Backup repository "none" not found'],
   ] as const)
     expect((await plan({ project: 'new', name: 'eve', ...post })).error).toContain(reason);
+});
+
+test('a colleague can be allowed to publish ports, and then reaches no socket of the host', async () => {
+  const port = { type: 'proxy', listen: 'tcp:127.0.0.1:8080', connect: 'tcp:0.0.0.0:80', 'connect.nic': 'true' };
+  await share('ports', 'pam');
+  const pam = await logIn('pam');
+  const url = '/1.0/profiles/default?project=ports';
+  const add = (device: object) => pam.ask('PATCH', url, { devices: { device } });
+  expect(JSON.stringify((await slice.ask('PATCH', url, { devices: { port } })).remedy)).toContain('incus project set ports restricted.devices.proxy=ports');
+  await share('ports', 'pam', { 'restricted.devices.proxy': 'ports' });
+  expect((await add(port)).error).toBe('');
+  for (const other of [
+    { bind: 'instance', connect: `unix:${slice.dir}/unix.socket` },
+    { bind: 'guest' },
+    { listen: `unix:${slice.dir}/other.socket` },
+    { connect: 'unix:/run/app.socket' },
+    { nat: 'true' },
+  ])
+    expect((await add({ ...port, 'connect.nic': 'false', ...other })).error).toContain('Only proxy devices from a port of the host');
 });
 
 test('an administrator who opens a way to root in a shared project is warned', async () => {
