@@ -31,6 +31,7 @@ import type { RouteRows } from '../core/route-rows.js';
 import { routePolicyOf } from '../core/route-handling.js';
 import { optionsProblem, redirectCircle, shownOptions } from './option-checks.js';
 import { ANSWER_MS, type Freshness, RouteTrials } from './route-trials.js';
+import { troubledRoutes } from './troubled-routes.js';
 
 const DNS_PATIENCE_MS = 500;
 const WORST_FIRST: readonly RouteStatus[] = ['failed', 'warning', 'pending'];
@@ -39,14 +40,9 @@ const FRESHNESS = {
   ofOne: { ageMs: 0, patienceMs: ANSWER_MS },
   ofHealth: { ageMs: 30_000, patienceMs: 1_000 },
 } as const satisfies Readonly<Record<string, Freshness>>;
-/** Health reports so many hosts whose routes have a problem. */
-const TROUBLED_MAX = 20;
 
 const statusOf = (checks: Route['checks']): RouteStatus =>
   WORST_FIRST.find((one) => Object.values(checks).some((check) => check.status === one)) ?? 'ok';
-
-const mayNotServe = ({ status, checks: { backend, request } }: Route): boolean =>
-  status === 'failed' || backend.status !== 'ok' || (request?.status ?? 'ok') !== 'ok';
 
 const allRoutesOf = (rows: RouteRows, host: string): RouteClaim[][] => [...byRouteName(rows.claimsOf(host)).values()];
 
@@ -119,11 +115,9 @@ export class RoutesService implements OnModuleDestroy {
       if (routes.length === 0) return [];
       await this.dns.refresh(namesOf(routes.flat()), DNS_PATIENCE_MS);
       const described = this.store.readNow((view) => this.describe(view, rows, routes));
-      const tried = await this.tried(described, FRESHNESS.ofHealth);
-      // Warnings of DNS are common on a LAN, and must not take the places of routes that do not serve.
-      const unwell = [...tried.filter(mayNotServe), ...tried.filter((route) => !mayNotServe(route) && route.status !== 'ok')];
-      this.troubled = [...new Set(unwell.map(({ host }) => host))].slice(0, TROUBLED_MAX);
-      return unwell.filter(({ host }) => this.troubled.includes(host));
+      const unwell = troubledRoutes(await this.tried(described, FRESHNESS.ofHealth));
+      this.troubled = unwell.map(({ host }) => host);
+      return unwell;
     });
   }
 
