@@ -49,18 +49,6 @@ export type Check = (facts: ClusterFacts) => Finding[];
 
 export type Notes = (facts: ClusterFacts) => Note[];
 
-/** In the order of their first items. */
-export function groupedBy<Item, Key>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, [Item, ...Item[]]> {
-  const groups = new Map<Key, [Item, ...Item[]]>();
-  for (const item of items) {
-    const key = keyOf(item);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [item]);
-    else group.push(item);
-  }
-  return groups;
-}
-
 /** A check of each member that has reported its facts. */
 export const ofEachMember =
   (check: (own: MemberFacts, member: Member, cluster: ClusterFacts) => Finding[]): Check =>

@@ -1,6 +1,7 @@
+import { groupedBy } from '@incus/base/grouped-by.js';
 import type { CheckStatus, HostCheck } from '@incus/api/host/doctor.js';
 import type { Member } from '../facts/cluster-facts.js';
-import { type Check, groupedBy, incus, type Notes, onHost } from './check.js';
+import { type Check, incus, type Notes, onHost } from './check.js';
 
 const checksOf = ({ answer }: Member, status: CheckStatus): HostCheck[] =>
   answer.kind === 'facts' ? (answer.facts.host?.doctor ?? []).filter((check) => check.status === status) : [];

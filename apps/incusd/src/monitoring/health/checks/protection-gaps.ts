@@ -1,11 +1,12 @@
 /** The gaps of `incus protection list` that the checks `failover`, `backup` and `restore` do not report. */
+import { groupedBy } from '@incus/base/grouped-by.js';
 import type { Protection, RestoreProtection } from '@incus/api/cluster/protection.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { type RestoreGap, restoreGapOf } from '../../../protection/status/gap-remedies.js';
 import { backUp } from '../../../protection/status/mending-actions.js';
 import type { ScheduledJob } from '../facts/backup-facts.js';
 import type { ClusterFacts } from '../facts/cluster-facts.js';
-import { type Check, counted, groupedBy, incus, named, type Note, type Notes } from './check.js';
+import { type Check, counted, incus, named, type Note, type Notes } from './check.js';
 import { isHeldUp, isUnrestorable, LIST, urlOf } from './protection.js';
 
 /** How health reports each gap of a restore: by a finding of this check, or by a note that begins with this text. */

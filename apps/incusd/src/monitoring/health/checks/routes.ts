@@ -1,8 +1,9 @@
+import { groupedBy } from '@incus/base/grouped-by.js';
 import type { Route, RouteCheck } from '@incus/api/ingress/route.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { link } from '../../../core/access/caller.js';
 import type { CertificateTrouble, RouteFacts } from '../facts/route-facts.js';
-import { type Check, counted, type Finding, groupedBy, incus, named, type Note, type Notes, onHost, READ_LOG } from './check.js';
+import { type Check, counted, type Finding, incus, named, type Note, type Notes, onHost, READ_LOG } from './check.js';
 
 const CRITICAL_MS = 7 * 86_400_000;
 const LIST = 'incus route list --all-projects';

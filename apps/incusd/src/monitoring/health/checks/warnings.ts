@@ -1,8 +1,9 @@
+import { groupedBy } from '@incus/base/grouped-by.js';
 import { isLastingWarning, WARNING_TYPES, type WarningKind } from '@incus/api/server/warning-types.js';
 import type { WarningRecord } from '@incus/db/repositories/server/warnings.repository.js';
 import { link } from '../../../core/access/caller.js';
 import type { ClusterFacts } from '../facts/cluster-facts.js';
-import { type Check, counted, type Finding, groupedBy, incus, named, type Notes } from './check.js';
+import { type Check, counted, type Finding, incus, named, type Notes } from './check.js';
 import { sending } from '../../../protection/status/mending-actions.js';
 
 const OF_PROTECTION: ReadonlySet<WarningKind> = new Set([

@@ -1,4 +1,5 @@
 /** Matches what the lost servers had with the backups and with what is restored already. Pure. */
+import { groupedBy } from '@incus/base/grouped-by.js';
 import { isFromFuture } from '@incus/base/clock.js';
 import type { RecoveryStep } from '@incus/api/storage/backup-recovery.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
@@ -34,16 +35,6 @@ const isBefore = (a: string, b: string): boolean => Date.parse(a) < Date.parse(b
 
 export const notBack = (member: string): string =>
   `Member ${quote(member)} is not back. Let a new server join under that name, or use --move ${member}=MEMBER`;
-
-function groupBy<T>(all: readonly T[], keyOf: (one: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const one of all) {
-    const group = groups.get(keyOf(one)) ?? [];
-    group.push(one);
-    groups.set(keyOf(one), group);
-  }
-  return groups;
-}
 
 /** An instance or volume to bring back. */
 interface Wanted extends Named {
@@ -113,15 +104,15 @@ function match({ recovery, objects, backups: all }: RecoveryFacts): { wanted: Wa
   const { until } = recovery;
   const backups = all.filter(({ created_at: time }) => until === undefined || !isBefore(until, time));
   const isNewer = (backup: FoundBackup): boolean => isBefore(recovery.backedUpAt, backup.created_at);
-  const bySeries = groupBy(backups, ({ series }) => series);
+  const bySeries = groupedBy(backups, ({ series }) => series);
   const claims = claimsOf(objects, all);
-  const claimants = groupBy(
+  const claimants = groupedBy(
     [...claims.values()].flatMap((claim) => claim.all),
     (series) => series,
   );
   // The series of what was deleted before the backup of the server, or first backed up after it.
   const others = [...bySeries].flatMap(([series, own]) => (claimants.has(series) ? [] : (latestOf(own) ?? [])));
-  const namesakes = groupBy(others.toSorted(byTime), (backup) => labelOf(namedOf(backup)));
+  const namesakes = groupedBy(others.toSorted(byTime), (backup) => labelOf(namedOf(backup)));
   const wanted = objects.map((item): Wanted => {
     const isOfMember = ({ location }: FoundBackup): boolean => item.kind === 'instance' || item.member === '' || location === item.member;
     // Release 0.2.0 gives one series to restored volumes of one name on several members.
