@@ -78,7 +78,7 @@ export const unshare = command({
   short: 'Take a project away from a colleague',
   long: `Take a project away from a colleague
 
-The project and its instances stay. A colleague without any other role loses
+The project and its instances stay. With the last project, a colleague loses
 all logins, passkeys, clients and recovery codes.`,
   arity: [2, 2],
   async run({ cli, args }) {

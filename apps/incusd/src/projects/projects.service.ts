@@ -45,10 +45,14 @@ import { requireCeilingEnforceable } from '@incus/db/repositories/admission/egre
 import { inTurns } from '../core/sliced-read.js';
 import { instanceUrls, OWNERS_SLICE } from '../core/instance-urls.js';
 import { warnOfEmptyEgress, warnOfRemovedEgress } from '../instances/core/lifted-egress.js';
+import { Colleagues } from './colleagues.port.js';
 import { openedProjectWarning } from './ways-to-root.js';
 
 /** Every project with profiles of its own has one of this name, which goes with it. */
 const DEFAULT_PROFILE = 'default';
+
+/** For a rehearsal, which must not cancel real tokens. */
+const NO_COLLEAGUES: Colleagues = { removeDeparted: () => Promise.resolve([]), forgetTokens: () => undefined };
 
 /** What the ETag of a project covers, in the contract's order. */
 export const projectEtag = (project: Pick<Project, 'config' | 'description'>): unknown => [project.description, project.config];
@@ -60,10 +64,11 @@ export class ProjectsService {
     @Inject(OperationsService) private readonly operations: OperationsService,
     @Inject(ProjectEmptying) private readonly emptying: ProjectEmptying,
     @PeersOf private readonly peers: Peers,
+    @Colleagues private readonly colleagues: Colleagues,
   ) {}
 
   on(rehearsal: Tables): Pick<ProjectsService, 'create' | 'update' | 'remove'> {
-    return new ProjectsService(rehearsal, this.operations, this.emptying, this.peers);
+    return new ProjectsService(rehearsal, this.operations, this.emptying, this.peers, NO_COLLEAGUES);
   }
 
   async list(caller: Caller, withUsers: boolean): Promise<Project[]> {
@@ -159,12 +164,14 @@ export class ProjectsService {
     if (name === DEFAULT_PROJECT) throw new Fault('forbidden', "The 'default' project cannot be deleted", coded('built-in'));
     const project = await this.store.read((view) => loadProject(view, name, `Fetch project ${quote(name)}`));
     if (force) await this.emptying.empty(project);
-    await this.store.transaction(async (tx) => {
+    const tokenIds = await this.store.transaction(async (tx) => {
       const found = loadProject(tx, name, `Fetch project ${quote(name)}`);
       if (!isEmpty(tx, found)) throw invalid('Only empty projects can be removed.', coded('not-empty'));
       await deleteProject(tx, found.id);
       tx.emit(projectEvent(caller, 'project-deleted', name));
+      return this.colleagues.removeDeparted(tx, caller);
     });
+    this.colleagues.forgetTokens(tokenIds);
   }
 }
 

@@ -3,6 +3,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { listAuthGroups } from '@incus/db/repositories/access/auth-groups.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { operates } from './project-operators.js';
 
 /** With `allow`, each of these lets an instance reach the host as root. */
 const WAYS_TO_ROOT: readonly string[] = [
@@ -38,7 +39,7 @@ const confines = (config: ConfigMap): boolean => isRestrictedProject(config) && 
 export function openedProjectWarning(view: View, project: string, before: ConfigMap, after: ConfigMap): string | undefined {
   if (!confines(before) || confines(after)) return undefined;
   const groups = listAuthGroups(view)
-    .filter(({ roles }) => roles.some(({ role, type, name }) => role === 'operator' && type === 'project' && name === project))
+    .filter((group) => operates(group, project))
     .map(({ name }) => quote(name));
   if (groups.length === 0) return undefined;
   return `The operators of project ${quote(project)} can now become root on the server. They are in the groups ${groups.join(', ')}`;

@@ -61,7 +61,7 @@ const Unshare = ({ project, name }: { readonly project: string; readonly name: s
     submitLabel="Remove"
     loses={[
       `the access of ${name} to this project`,
-      `all logins, passkeys, clients and recovery codes of ${name}, unless there is a different role`,
+      `all logins, passkeys, clients and recovery codes of ${name}, unless a different project is shared too`,
     ]}
     command={incus('project', 'unshare', project, name)}
     onSubmit={() => request('DELETE', appendQuery(path`/1.0/x-shares/${name}`, { project }))}

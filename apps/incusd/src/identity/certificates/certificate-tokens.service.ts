@@ -85,7 +85,8 @@ export class CertificateTokens {
       terms?.onInsert(tx, inserted);
       return inserted;
     });
-    return this.show(caller, { ...token, id }, secret, { ...post, projects: [...token.projects] });
+    // The owner of an operation can read its secret, also with a login that has an expiry.
+    return this.show(terms === undefined ? caller : undefined, { ...token, id }, secret, { ...post, projects: [...token.projects] });
   }
 
   /**

@@ -8,13 +8,14 @@ import {
   certificatesOfColleague,
   type Colleague,
   deleteColleague,
-  listColleaguesWithoutGroup,
+  listColleaguesWithoutProject,
   tokensOfColleague,
 } from '@incus/db/repositories/access/auth-colleagues.repository.js';
 import { deleteCertificateToken } from '@incus/db/repositories/access/certificates.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../core/access/caller.js';
 import { StoreOf } from '../../core/store.port.js';
+import type { Colleagues } from '../../projects/colleagues.port.js';
 import { CertificateTokens } from './certificate-tokens.service.js';
 import { CertificatesService } from './certificates.service.js';
 
@@ -25,7 +26,7 @@ const CERTIFICATES_MAX = 20;
 
 /** The client certificates of colleagues. Each is restricted to no project, and has the roles of its owner (decision 147). */
 @Injectable()
-export class ColleagueClients {
+export class ColleagueClients implements Colleagues {
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(CertificateTokens) private readonly tokens: CertificateTokens,
@@ -53,10 +54,9 @@ export class ColleagueClients {
     return { identity, token: encodeTrustToken(token), expires_at: token.expires_at };
   }
 
-  /** Deletes the colleagues that are in no group, with their certificates, tokens and recovery codes. @returns For {@link forgetTokens}. */
   async removeDeparted(tx: Tx, caller: Caller): Promise<number[]> {
     const tokenIds: number[] = [];
-    for (const colleague of listColleaguesWithoutGroup(tx)) {
+    for (const colleague of listColleaguesWithoutProject(tx)) {
       for (const fingerprint of certificatesOfColleague(tx, colleague)) await this.certificates.removeIn(tx, caller, fingerprint);
       tokenIds.push(...deleteTokens(tx, colleague));
       deleteColleague(tx, colleague);
@@ -64,7 +64,6 @@ export class ColleagueClients {
     return tokenIds;
   }
 
-  /** Call it after the commit that has deleted them. */
   forgetTokens(ids: readonly number[]): void {
     for (const id of ids) this.tokens.forget(id);
   }

@@ -2,6 +2,7 @@
 import { invalid } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import type { SharesPost } from '@incus/api/access/sharing.js';
+import { isRootDisk } from '@incus/api/devices/devices.js';
 import { networkAllowed, poolAllowed } from '@incus/api/projects/project-restrictions.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
@@ -29,8 +30,7 @@ export interface ProfilePlan {
 
 type Device = readonly [name: string, options: ConfigMap];
 
-const rootOf = ({ devices }: ProfileContent): Device | undefined =>
-  Object.entries(devices).find(([, { type, path }]) => type === 'disk' && path === '/');
+const rootOf = ({ devices }: ProfileContent): Device | undefined => Object.entries(devices).find(([, device]) => isRootDisk(device));
 
 const nicOf = ({ devices }: ProfileContent): Device | undefined => Object.entries(devices).find(([, { type }]) => type === 'nic');
 

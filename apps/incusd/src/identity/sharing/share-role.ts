@@ -1,4 +1,4 @@
-/** A colleague is the only member of a group of the same name, which is operator of each shared project. */
+/** A colleague gets a group of the same name, which is operator of each shared project. Administrators may rename or change it later. */
 import { conflict, invalid } from '@incus/base/fault.js';
 import type { AuthRole } from '@incus/api/access/auth-group.js';
 import type { SharesPost } from '@incus/api/access/sharing.js';
@@ -7,6 +7,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { type AuthGroupRecord, listAuthGroups } from '@incus/db/repositories/access/auth-groups.repository.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { isOperatorOf, operates } from '../../projects/project-operators.js';
 import { wouldLimitOidc } from '../groups/groups.service.js';
 import { rootWarnings } from '../groups/root-roles.js';
 
@@ -14,29 +15,32 @@ export type Sharing = Pick<SharesPost, 'project' | 'name'>;
 
 export const sharedRole = (project: string): AuthRole => ({ role: 'operator', type: 'project', project, name: project });
 
-export const isSharedRole = ({ role, type, name }: AuthRole, project: string): boolean =>
-  role === 'operator' && type === 'project' && name === project;
-
 export const groupsOf = (view: View, name: string): AuthGroupRecord[] =>
   listAuthGroups(view).filter(({ members }) => members.some((member) => member.kind === 'user' && member.name === name));
 
-const ownGroups = (view: View): AuthGroupRecord[] =>
-  listAuthGroups(view).filter(({ name, members: [first, second] }) => first?.kind === 'user' && first.name === name && !second);
+export const ownGroupOf = (view: View, name: string): AuthGroupRecord | undefined =>
+  groupsOf(view, name).find((group) => group.name === name && group.members.length === 1);
 
-export const ownGroupOf = (view: View, name: string): AuthGroupRecord | undefined => ownGroups(view).find((group) => group.name === name);
-
-/** The users who have the project through a group of their own. */
+/** The users who have the project through any group. */
 export const projectOperators = (view: View, project: string): ReadonlySet<string> =>
-  new Set(ownGroups(view).flatMap(({ name, roles }) => (roles.some((role) => isSharedRole(role, project)) ? name : [])));
+  new Set(
+    listAuthGroups(view)
+      .filter((group) => operates(group, project))
+      .flatMap(({ members }) => members.flatMap(({ kind, name }) => (kind === 'user' ? name : []))),
+  );
 
-export const isGranted = (view: View, { project, name }: Sharing): boolean => projectOperators(view, project).has(name);
+export const grantingGroups = (view: View, { project, name }: Sharing): AuthGroupRecord[] =>
+  groupsOf(view, name).filter((group) => operates(group, project));
+
+export const isGranted = (view: View, sharing: Sharing): boolean => grantingGroups(view, sharing).length > 0;
 
 /** @returns Notes for the plan. @throws Fault `conflict`, `invalid` */
 export function checkPerson(view: View, { project, name }: Sharing): string[] {
-  if (ownGroupOf(view, name) === undefined && listAuthGroups(view).some((group) => group.name === name))
+  const needsGroup = !isGranted(view, { project, name }) && ownGroupOf(view, name) === undefined;
+  if (needsGroup && listAuthGroups(view).some((group) => group.name === name))
     throw conflict(`Group ${quote(name)} exists, and is not for user/${name} alone. Choose a different name`);
   const groups = groupsOf(view, name);
-  const others = groups.flatMap(({ roles }) => roles).filter((role) => !isSharedRole(role, project));
+  const others = groups.flatMap(({ roles }) => roles).filter((role) => !isOperatorOf(role, project));
   const isAdministrator = others.some(({ role, type }) => role === 'admin' && type === 'server');
   const [danger] = isAdministrator ? ['The role admin on the server is as good as root'] : rootWarnings(view, others);
   if (danger !== undefined) throw invalid(`user/${name} has more rights than a colleague may have, so choose a different name. ${danger}`);

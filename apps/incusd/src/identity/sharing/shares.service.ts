@@ -1,19 +1,26 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { invalid, notFound } from '@incus/base/fault.js';
+import { conflict, invalid, notFound } from '@incus/base/fault.js';
+import { shellCommand } from '@incus/base/shell-command.js';
 import type { Share, SharePlan, SharesPost } from '@incus/api/access/sharing.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { certificatesOfColleague, countRecoveryCodes, listColleagues } from '@incus/db/repositories/access/auth-colleagues.repository.js';
+import {
+  certificatesOfColleague,
+  countRecoveryCodes,
+  findColleague,
+  listColleagues,
+} from '@incus/db/repositories/access/auth-colleagues.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Store, View } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { StoreOf } from '../../core/store.port.js';
+import { isOperatorOf } from '../../projects/project-operators.js';
 import { StackOperations } from '../../projects/stacks/stack-operations.js';
 import { HttpsListener } from '../../server/https-listener.js';
 import { AuthGroupsService } from '../groups/groups.service.js';
 import { planShare } from './share-planner.js';
-import { groupsOf, isSharedRole, ownGroupOf, projectOperators } from './share-role.js';
+import { grantingGroups, groupsOf, projectOperators } from './share-role.js';
 import { ShareWorkflow } from './share-workflow.js';
 
 /** `/1.0/x-shares`, for administrators. */
@@ -58,15 +65,33 @@ export class SharesService {
     return this.runs.begin(caller, spec, (run) => this.workflow.run(run, post));
   }
 
-  /** With its last role the group goes, and with its last group the user loses every way in. @throws Fault `not-found` */
+  /** With its last role a group goes, and with the last project the colleague loses every way in. @throws Fault `not-found`, `conflict` */
   async remove(caller: Caller, name: string): Promise<void> {
     const { project } = caller;
-    const group = await this.store.read((view) => ownGroupOf(view, name));
-    if (group === undefined || !group.roles.some((role) => isSharedRole(role, project)))
-      throw notFound(`Project ${quote(project)} is not shared with ${quote(name)}`);
-    if (group.roles.length === 1) await this.groups.remove(caller, name);
-    else await this.groups.update(caller, name, (now) => ({ ...now, roles: now.roles.filter((role) => !isSharedRole(role, project)) }));
-    const left = this.store.readNow((view) => groupsOf(view, name)).map((one) => quote(one.name));
-    if (left.length > 0) caller.warn?.(`user/${name} can still log in, with the other roles of ${left.join(', ')}`);
+    const granting = await this.store.read((view) => grantingGroups(view, { project, name }));
+    if (granting.length === 0) throw notFound(`Project ${quote(project)} is not shared with ${quote(name)}`);
+    const team = granting.find(({ members }) => members.length > 1);
+    if (team !== undefined) {
+      const edit = shellCommand('incus', 'auth', 'group', 'edit', team.name);
+      throw conflict(`user/${name} keeps the project through group ${quote(team.name)}, which has other members. Change it with: ${edit}`);
+    }
+    for (const group of granting) {
+      if (group.roles.length === 1) await this.groups.remove(caller, group.name);
+      else
+        await this.groups.update(caller, group.name, (now) => ({
+          ...now,
+          roles: now.roles.filter((role) => !isOperatorOf(role, project)),
+        }));
+    }
+    const warning = this.store.readNow((view) => otherRolesWarning(view, name));
+    if (warning !== undefined) caller.warn?.(warning);
   }
+}
+
+function otherRolesWarning(view: View, name: string): string | undefined {
+  const left = groupsOf(view, name).map((one) => quote(one.name));
+  if (left.length === 0) return undefined;
+  const start = `user/${name} keeps the other roles of ${left.join(', ')}`;
+  if (findColleague(view, name) !== undefined) return `${start}, and can still log in`;
+  return `${start}. For a new login, run: incus auth login-link user/${name}`;
 }

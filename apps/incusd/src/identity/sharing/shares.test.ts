@@ -125,7 +125,9 @@ test('a colleague can be allowed to publish ports, and then reaches no socket of
   const pam = await logIn('pam');
   const url = '/1.0/profiles/default?project=ports';
   const add = (device: object) => pam.ask('PATCH', url, { devices: { device } });
-  expect(JSON.stringify((await slice.ask('PATCH', url, { devices: { port } })).remedy)).toContain('incus project set ports restricted.devices.proxy=ports');
+  expect(JSON.stringify((await slice.ask('PATCH', url, { devices: { port } })).remedy)).toContain(
+    'incus project set ports restricted.devices.proxy=ports',
+  );
   await share('ports', 'pam', { 'restricted.devices.proxy': 'ports' });
   expect((await add(port)).error).toBe('');
   for (const other of [
@@ -201,6 +203,49 @@ test('a client has the roles of its colleague, and every way in ends with the la
   await share('two', 'dee');
   expect([await dee.status(), await reach('two'), (await redeem(late, unused)).status]).toEqual([401, 403, 403]);
   expect((await new LoginBrowser(address).logIn({ recovery_code: code })).status).toBe(401);
+});
+
+test.each<[string, 'DELETE' | 'PUT', string, object | undefined]>([
+  ['the project is deleted', 'DELETE', '/1.0/projects/NAME', undefined],
+  ['the project is taken back from a user with other roles', 'DELETE', `${SHARES}/NAME?project=NAME`, undefined],
+  ['the role is removed from the group', 'PUT', '/1.0/x-auth/groups/NAME', { roles: [] }],
+])('every way in ends when %s', async (_case, method, url, body) => {
+  const name = `gone-${(await slice.ok<string[]>('GET', '/1.0/x-auth/groups')).length}`;
+  const members = [`user/${name}`];
+  await slice.ok('POST', '/1.0/x-auth/groups', { name: `viewers-${name}`, members, roles: [{ role: 'viewer', type: 'server' }] });
+  await share(name, name);
+  const [browser, laptop, late] = [await logIn(name), await slice.client(name), await slice.client(`late-${name}`)];
+  await redeem(laptop, await browser.ok('POST', TOKENS, {}));
+  const unused = await browser.ok<AuthClientToken>('POST', TOKENS, {});
+  const [code = ''] = (await browser.ok<AuthRecoveryCodes>('POST', CODES, {})).codes;
+
+  await slice.ok(method, url.replaceAll('NAME', name), body && { ...body, members });
+  expect([await browser.status(), await statusOf(`/1.0/certificates/${laptop.certificate.fingerprint}`)]).toEqual([401, 404]);
+  expect([(await redeem(late, unused)).status, (await new LoginBrowser(address).logIn({ recovery_code: code })).status]).toEqual([
+    403, 401,
+  ]);
+  expect((await plan({ project: 'next', name })).metadata).toMatchObject({ is_new: true });
+});
+
+test('a share is listed and can be ended after its group was renamed, and says so if the group has other members', async () => {
+  await share('lab', 'ida');
+  await slice.ok('POST', '/1.0/x-auth/groups/ida', { name: 'lab-people' });
+  await slice.ok('PATCH', '/1.0/x-auth/groups/lab-people', { members: ['user/ida', 'user/joe'] });
+  expect(await slice.ok('GET', `${SHARES}?project=lab`)).toMatchObject([{ name: 'ida' }]);
+  expect((await slice.ask('DELETE', `${SHARES}/ida?project=lab`)).error).toContain('incus auth group edit lab-people');
+  await slice.ok('PATCH', '/1.0/x-auth/groups/lab-people', { members: ['user/ida'] });
+  const ida = await logIn('ida');
+  await slice.ok('DELETE', `${SHARES}/ida?project=lab`);
+  expect(await ida.status()).toBe(401);
+});
+
+test('a login with an expiry cannot read the unused token of its colleague', async () => {
+  await share('team', 'kim');
+  await (await logIn('kim')).ok('POST', TOKENS, {});
+  const url = '/1.0/operations?recursion=1&all-projects=true';
+  const found = await slice.ok<{ running: { id: string; metadata: { request?: { name: string } } | null }[] }>('GET', url);
+  const { id } = found.running.find(({ metadata }) => metadata?.request?.name === 'kim')!;
+  expect((await (await logIn('kim', '2H')).ask('GET', `/1.0/operations/${id}`)).metadata).toBeNull();
 });
 
 test('a failed step undoes the others', async () => {

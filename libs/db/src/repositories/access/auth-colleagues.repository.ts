@@ -1,7 +1,7 @@
 /** Users `user/NAME` with whom a project was shared, and their own ways in (decision 147). */
 import type { Tx, View } from '../../store/store.js';
 import { hasTable } from '../core/has-table.js';
-import type { Holder } from './auth-holders.js';
+import { type Holder, HOLDER_TABLES } from './auth-holders.js';
 
 export interface Colleague {
   readonly id: number;
@@ -22,8 +22,11 @@ export const listColleagues = (view: View): Colleague[] => select(view, 'auth_co
 export const findColleague = (view: View, name: string): Colleague | undefined =>
   select(view, 'auth_colleagues u WHERE u.name = ?', name)[0];
 
-export const listColleaguesWithoutGroup = (view: View): Colleague[] =>
-  select(view, "auth_colleagues u WHERE u.name NOT IN (SELECT name FROM auth_groups_members WHERE kind = 'user')");
+const OPERATORS = `SELECT m.name FROM auth_groups_members m JOIN auth_groups_roles r ON r.group_id = m.group_id
+  WHERE m.kind = 'user' AND r.type = 'project' AND r.role = 'operator'`;
+
+export const listColleaguesWithoutProject = (view: View): Colleague[] =>
+  select(view, `auth_colleagues u WHERE u.name NOT IN (${OPERATORS})`);
 
 /** The colleague that a login belongs to, directly or through a client certificate. */
 export function colleagueOf(view: View, { kind, holder, certificateId }: Holder): Colleague | undefined {
@@ -39,8 +42,11 @@ export function addColleague(tx: Tx, name: string): void {
     tx.run('INSERT INTO auth_colleagues (id, name) VALUES (?, ?)', tx.nextId('auth_colleagues'), name);
 }
 
-/** Also deletes its recovery codes. */
-export const deleteColleague = (tx: Tx, { id }: Colleague): void => void tx.run('DELETE FROM auth_colleagues WHERE id = ?', id);
+/** Also deletes its recovery codes, links, logins and passkeys. */
+export function deleteColleague(tx: Tx, { id, name }: Colleague): void {
+  for (const table of HOLDER_TABLES) tx.run(`DELETE FROM ${table} WHERE kind = 'user' AND holder = ?`, name);
+  tx.run('DELETE FROM auth_colleagues WHERE id = ?', id);
+}
 
 export function addColleagueClient(tx: Tx, { id }: Colleague, client: ColleagueClient): void {
   const [column, value] = 'tokenId' in client ? ['token_id', client.tokenId] : ['certificate_id', client.certificateId];

@@ -11,6 +11,8 @@ export interface Holder {
   readonly certificateId: number | null;
 }
 
+export const HOLDER_TABLES = ['auth_login_links', 'auth_logins', 'auth_passkeys'] as const;
+
 export const HOLDER_COLUMNS = 'kind, holder, certificate_id AS certificateId';
 
 export const holderValues = ({ kind, holder, certificateId }: Holder): SqlValue[] => [kind, holder, certificateId];
@@ -27,7 +29,7 @@ const hasFormerUsers = (view: View): boolean => hasTable(view, 'auth_former_user
  */
 export function forgetUsersWithoutGroup(tx: Tx, names: readonly string[]): void {
   if (names.length === 0) return;
-  for (const table of ['auth_login_links', 'auth_logins', 'auth_passkeys'])
+  for (const table of HOLDER_TABLES)
     tx.run(`DELETE FROM ${table} WHERE kind = 'user' AND holder NOT IN (SELECT name FROM auth_groups_members WHERE kind = 'user')`);
   for (const name of hasFormerUsers(tx) ? names : []) {
     if (tx.get("SELECT 1 FROM auth_groups_members WHERE kind = 'user' AND name = ?", name) !== undefined) continue;
