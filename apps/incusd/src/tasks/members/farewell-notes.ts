@@ -12,7 +12,7 @@ import { fewOf, shown } from '../core/task.js';
 
 export const quorumNotes = (view: View): string[] =>
   listNodes(view).filter(({ state }) => state !== 'pending').length === 3
-    ? ['With the two members that remain, the cluster stops when one is off, and nothing fails over. Add a server or a witness first']
+    ? ['With the two members that remain, the cluster can stop when one is off, and nothing fails over. Add a server or a witness first']
     : [];
 
 function routeNotes(view: View, { name }: NodeRecord): string[] {
@@ -24,15 +24,14 @@ function routeNotes(view: View, { name }: NodeRecord): string[] {
 }
 
 export function addressNotes(view: View, node: NodeRecord): string[] {
-  const instances = listInstancesOfMember(view, node.id);
-  const publishing = instances.filter(({ expandedDevices }) => devicesOfType(expandedDevices, 'proxy').length > 0);
+  const publishing = listInstancesOfMember(view, node.id).filter(
+    ({ expandedDevices }) => devicesOfType(expandedDevices, 'proxy').length > 0,
+  );
   const forwards = listNetworkForwards(view).filter(({ member }) => member === node.name);
   return [
     ...routeNotes(view, node),
     ...(publishing.length === 0 ? [] : [`The published ports of ${fewOf(publishing.map(shown))} will be at the address of the new member`]),
     ...(forwards.length === 0 ? [] : [`The forwards of ${fewOf(forwards.map(({ listenAddress }) => listenAddress))} end with this server`]),
-    ...(instances.length === 0
-      ? []
-      : [`Take ${quote(node.name)} out of the files that name it. Terraform replaces an instance whose target changes`]),
+    `Take ${quote(node.name)} out of the files of Compose and Terraform that name it. Terraform replaces an instance whose target changes`,
   ];
 }

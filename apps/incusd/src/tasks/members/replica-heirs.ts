@@ -112,12 +112,10 @@ export async function planReplicas(
     },
     after: {
       steps: [...(awaited.length > 0 ? [wait] : []), ...(isNamed ? [rename] : [])],
-      notes: [
-        ...(thinned.length === 0
+      notes:
+        thinned.length === 0
           ? []
-          : [`There will be one replica less of ${fewOf(thinned)}. To keep the number, extend ${REPLICATION_MEMBERS}`]),
-        ...(isNamed ? [`Take ${quote(node.name)} out of the files that set ${REPLICATION_MEMBERS}, such as those of Compose`] : []),
-      ],
+          : [`There will be one replica less of ${fewOf(thinned)}. To keep the number, extend ${REPLICATION_MEMBERS}`],
     },
   };
 }

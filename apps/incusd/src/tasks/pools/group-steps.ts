@@ -48,7 +48,7 @@ export class GroupSteps {
       this.store.readNow((view) => holdersOf(view, volume).map(({ nodeId }) => nodeId));
     return {
       obstacles: [...restarted.flatMap(stopObstacles), ...reachObstacles(pools, group, membersOfUsers)],
-      notes: restarted.length === 0 ? [] : ['An instance that restarts is stopped for as long as the data of its line is copied'],
+      notes: restarted.length === 0 ? [] : ['An instance that restarts stays stopped while the data of its step is copied'],
       steps: [
         {
           lines: [lineOf(group, restarted, isLive)],
