@@ -16,7 +16,7 @@ export const SEARCH_TITLES = {
   'start/troubleshooting': 'daemon logs, error messages, cannot connect, permission denied, no network, no internet',
   'tasks/requirements':
     'system requirements, minimum hardware, supported os, ports to open, firewall ports, cluster ports, nested virtualization',
-  'tasks/app-online': 'publish website, host web app, first app',
+  'tasks/app-online': 'publish website, host web app, first app, custom domain',
   'tasks/lan-address': 'bridged network, dhcp from router, home network, macvlan, vmbr0',
   'tasks/nas-share': 'mount nfs, mount smb, network drive, backup to nas',
   'tasks/why-is-it-down':
