@@ -125,6 +125,17 @@ test('a member retires after an evacuation has stopped an instance there', () =>
   expect([rows('cluster list -c n'), rows('list plain -c s')]).toEqual([['m2', 'm3'], ['RUNNING']]);
 });
 
+test('a member retires with an image that a second project has too', () => {
+  incus('project create shop', 'config set cluster.images_minimal_replica=-1');
+  const folder = vaultOf(cluster);
+  mkdirSync(folder);
+  incus(`image export debian ${folder}`);
+  incus(`image import ${join(folder, readdirSync(folder)[0] ?? '')} --alias own --project shop`);
+  via = 2;
+  expect(incus('cluster retire m1 --dry-run')).not.toContain('Copy image');
+  incus('cluster retire m1 --yes', 'create own tenant --project shop --storage old');
+});
+
 test('a retirement names all that only this server has, and changes nothing', async () => {
   const own = vaultOf(cluster);
   await quickRepository(own, 'secret');

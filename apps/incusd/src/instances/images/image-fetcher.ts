@@ -79,6 +79,16 @@ export class ImageFetcher {
     });
   }
 
+  /** As {@link ensure}, and records the files for every project that has the image: they may be here for a different project. */
+  async keep(fingerprint: string): Promise<void> {
+    await this.ensure(fingerprint);
+    await this.files.exclusive(fingerprint, async () => {
+      // A deletion may have removed them since.
+      await this.files.locate(fingerprint);
+      await this.store.transaction(async (tx) => recordImageMember(tx, fingerprint, this.memberName()));
+    });
+  }
+
   /** For damaged files. They stay until a good copy has arrived. @throws Fault `unavailable` when nobody can give them. */
   replace(fingerprint: string): Promise<ImageFiles> {
     return this.files.exclusive(fingerprint, () => this.fromOthers(fingerprint));

@@ -20,7 +20,7 @@ export class ImagePartsController {
   @Serves('fetchImage')
   async fetch({ fingerprint }: RequestOf<'fetchImage'>): Promise<AnswerTo<'fetchImage'>> {
     requireFingerprint(fingerprint);
-    await this.fetcher.ensure(fingerprint);
+    await this.fetcher.keep(fingerprint);
     return sync();
   }
 

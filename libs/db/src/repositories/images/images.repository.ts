@@ -289,6 +289,8 @@ export async function insertImage(tx: Tx, image: NewImage): Promise<number> {
   replaceProfiles(tx, id, image.project, image.profiles ?? ['default']);
   if (owner.name === 'default') addSharingProfiles(tx, id);
   await addImageMember(tx, id, image.member);
+  // Projects share the files, so no member fetches them again for this record.
+  for (const member of membersOfImage(tx, image.fingerprint)) recordImageMember(tx, image.fingerprint, member);
   if (image.origin !== undefined) await insertOrigin(tx, id, image.origin);
   return id;
 }
