@@ -136,6 +136,19 @@ test('a member retires with an image that a second project has too', () => {
   incus('cluster retire m1 --yes', 'create own tenant --project shop --storage old');
 });
 
+test('a restore gives up a retirement, and brings the volumes back', () => {
+  incus('storage volume create old files --target m1', 'launch debian plain --target m1', 'storage volume attach old files plain /files');
+  writeFileSync(fileOf(1, 'old', 'files'), 'files');
+  writeFileSync(join(fileOf(2, 'old', 'loose'), '..'), 'in the way');
+  expect(attempt('cluster retire m1 --yes --successor m2').stderr).toContain('The step was: Move volume "loose"');
+  expect(rows('list plain -c L')).not.toEqual(['m1']);
+  incus('cluster restore m1 --force');
+  expect([rows('list -c nsL'), readFileSync(fileOf(1, 'old', 'files'), 'utf8')]).toEqual([
+    ['db,RUNNING,m1', 'idle,STOPPED,m1', 'plain,RUNNING,m1'],
+    'files',
+  ]);
+});
+
 test('a retirement names all that only this server has, and changes nothing', async () => {
   const own = vaultOf(cluster);
   await quickRepository(own, 'secret');

@@ -105,7 +105,7 @@ export class MovableInstances {
   /** What the restore of a member does. */
   async planReturn(node: NodeRecord): Promise<readonly InstancePlan[]> {
     const [{ instances: here }, gone] = await Promise.all([this.of(node), this.from(node)]);
-    const away = await this.withCpuRefusals(gone);
+    const away = await this.withCpuRefusals(this.store.readNow((view) => gone.map((one) => asReturning(view, one))));
     return planRestore({ member: node.name, here, away, layout: this.store.readNow((view) => layoutOf(view)) });
   }
 
@@ -175,6 +175,15 @@ function evacuationModeOf(view: View, instance: InstanceRecord): EvacuationMode 
   if (chosen !== undefined) return chosen;
   if (!(SERVICE_KEY in instance.config) || stackNameOf(view, instance) === undefined) return 'auto';
   return groupOf(view, instance).some(({ devices }) => pinOf(devices) !== undefined) ? 'auto' : 'refresh-migrate';
+}
+
+/** An instance whose local volumes have left with it, as in a retirement, needs a move with a refresh to bring them back. */
+function asReturning(view: View, instance: MovableInstance): MovableInstance {
+  const record = instance.bound === undefined || instance.isOnSharedStorage ? undefined : findInstanceById(view, instance.id);
+  const hasLocalVolume = volumeDisks(record?.expandedDevices ?? {}).some(([, disk]) => !canFollow(view, disk));
+  // A live migration that was asked for fails with its reason, and the instance runs on.
+  const insists = instance.canMoveLive && instance.policy === 'live-migrate';
+  return hasLocalVolume && !insists ? { ...instance, policy: 'refresh-migrate', canMoveLive: false } : instance;
 }
 
 /** Whether the configuration of an instance on a shared pool lets healing start it on a different member. */
