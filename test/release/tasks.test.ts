@@ -149,6 +149,14 @@ test('a restore gives up a retirement, and brings the volumes back', () => {
   ]);
 });
 
+test('the last stop on a retiring member is recorded', () => {
+  incus('delete db idle --force', 'storage volume delete old data --target m1', 'storage volume delete old loose --target m1');
+  incus('launch debian web --target m1');
+  via = 2;
+  incus('cluster retire m1 --yes');
+  expect(rows('list -c nw')).toEqual(['web,Evacuation']);
+});
+
 test('a retirement names all that only this server has, and changes nothing', async () => {
   const own = vaultOf(cluster);
   await quickRepository(own, 'secret');

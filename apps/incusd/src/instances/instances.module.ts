@@ -472,6 +472,7 @@ import { UpdateGates } from './ports/update-gates.js';
     { provide: ProfileUsers.token, useExisting: InstanceProfileUsers },
   ],
   exports: [
+    EndRecorder,
     FailedEnds,
     RunDrain,
     InstanceNeeds,

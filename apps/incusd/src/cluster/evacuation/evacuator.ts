@@ -33,6 +33,7 @@ import { patiently } from './patience.js';
 import { type InstanceResult, PlanRunner, type PlanWatcher } from './plan-runner.js';
 import { untilUnfenced } from './fence-end.js';
 import { writeEach } from '../../core/batched-writes.js';
+import { EndRecorder } from '../../instances/ends/end-recorder.js';
 import { RunDrain } from '../../instances/runs/run-drain.js';
 import { asRetiring, RETIREMENT } from './retirement-mode.js';
 
@@ -56,6 +57,7 @@ export class Evacuator {
     @Inject(PlanRunner) private readonly runner: PlanRunner,
     @Inject(NetworksReconciler) private readonly networks: NetworksReconciler,
     @Inject(RunDrain) private readonly runs: RunDrain,
+    @Inject(EndRecorder) private readonly ends: EndRecorder,
   ) {}
 
   /** @param mode As in a request, or `RETIREMENT`. @throws Fault `invalid` */
@@ -75,6 +77,8 @@ export class Evacuator {
       if (results.every((result) => result.result !== 'failed')) await this.networks.suspend();
       return results;
     });
+    // The member may be removed or switched off right afterwards.
+    await this.ends.flush();
     await this.finish(node.id, 'evacuated', (tx) => tx.emit(memberEvent(caller, 'cluster-member-evacuated', node.name)));
   }
 

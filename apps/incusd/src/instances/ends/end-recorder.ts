@@ -53,6 +53,11 @@ export class EndRecorder {
     return this.storing.stop();
   }
 
+  /** Stores the pending ends at once. A failure is logged and retried. */
+  flush(): Promise<void> {
+    return this.storing.now();
+  }
+
   /** @param output See `PendingEnd`. */
   note(instance: InstanceRecord, given: EndCause, output?: string): EndFacts {
     const isEvacuation = given.reason === 'move' && (this.thisMember.isEvacuating || this.thisMember.isEvacuated);
