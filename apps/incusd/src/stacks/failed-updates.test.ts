@@ -2,6 +2,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
+import type { InstanceEnds } from '@incus/api/instances/instance-end.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { ApplyPlan } from '@incus/api/server/apply.js';
 import type { Stack } from '@incus/api/server/stack.js';
@@ -53,6 +54,8 @@ const table = (volume: string): string => join(slice.dir, `storage-pools/pool/cu
 const data = (): string[] => VOLUMES.map((volume) => readFileSync(table(volume), 'utf8'));
 const statusOf = async (name: string): Promise<string> => (await slice.ok<Instance>('GET', `/1.0/instances/${name}`)).status;
 const stopped = (): string[] => [...new Set(slice.actions().flatMap((one) => /^instance-shutdown.*\/(\w+)$/.exec(one)?.[1] ?? []))].sort();
+const reasonsOf = async (name: string): Promise<string[]> =>
+  (await slice.ok<InstanceEnds>('GET', `/1.0/x-instance-ends/${name}`)).ends.map(({ reason }) => reason);
 const snapshotsOf = (volume: string): Promise<string[]> => slice.ok('GET', `/1.0/storage-pools/pool/volumes/custom/${volume}/snapshots`);
 
 function write(text: string): void {
@@ -99,6 +102,7 @@ test('unchanged services run on and keep their data, until the command in the er
   write('after');
   expect([await rollBack(), data()]).toEqual(['', ['before', 'before']]);
   expect(await slice.ok('GET', STACK)).toMatchObject({ status: 'Running', checkpoint: null });
+  expect(await reasonsOf('worker')).toEqual(['restore', 'update']);
 });
 
 test('the rollback point of the last success outlasts failed updates, and a success deletes theirs', async () => {

@@ -14,6 +14,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import type { EndCause } from '../core/end-cause.js';
 import { AuditPace } from './audit-pace.js';
 import { endFacts, isOwnAction, ownActionOf } from './end-facts.js';
+import { reasonOfWorkflow } from './workflow-reasons.js';
 
 /** Ends that no other transaction has stored within this time share one. */
 const GATHERED_MS = 1_000;
@@ -60,8 +61,7 @@ export class EndRecorder {
 
   /** @param output See `PendingEnd`. */
   note(instance: InstanceRecord, given: EndCause, output?: string): EndFacts {
-    const isEvacuation = given.reason === 'move' && (this.thisMember.isEvacuating || this.thisMember.isEvacuated);
-    const cause: EndCause = isEvacuation ? { ...given, reason: 'evacuation' } : given;
+    const cause: EndCause = { ...given, reason: this.workBehind(instance, given) ?? given.reason };
     const previous = this.last(instance.id);
     const end = this.store.readNow((view) => this.factsOf(view, instance, cause, cause.isRestart === true ? 'restart' : 'stop', previous));
     this.runtime.ends.add({ instance, end, output });
@@ -90,6 +90,12 @@ export class EndRecorder {
   onEnd(listener: (id: number, end: EndFacts) => void): () => void {
     this.listeners.add(listener);
     return () => void this.listeners.delete(listener);
+  }
+
+  /** The code that stops an instance may not know the larger work that it belongs to. */
+  private workBehind(instance: InstanceRecord, { reason }: EndCause): EndCause['reason'] | undefined {
+    if (reason === 'requested') return this.store.readNow((view) => reasonOfWorkflow(view, instance));
+    return reason === 'move' && (this.thisMember.isEvacuating || this.thisMember.isEvacuated) ? 'evacuation' : undefined;
   }
 
   private factsOf(view: View, instance: InstanceRecord, cause: EndCause, action: string, previous: EndFacts | undefined): EndFacts {
