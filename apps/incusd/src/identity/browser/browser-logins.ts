@@ -78,9 +78,19 @@ export class BrowserLogins {
 
   /** A renewal may have moved its end. */
   private check(uuid: string): void {
-    const login = this.store.readNow((view) => this.find(view, 'uuid', uuid));
+    const login = this.current(uuid);
     if (login === undefined) this.end(uuid);
     else this.awaitExpiry(uuid, Date.parse(login.expiresAt));
+  }
+
+  /** Undefined also when the database is closed, as at a shutdown: an error in a timer would end the daemon. */
+  private current(uuid: string): AuthLoginRecord | undefined {
+    try {
+      return this.store.readNow((view) => this.find(view, 'uuid', uuid));
+    } catch (error) {
+      if (error instanceof Fault && error.kind === 'unavailable') return undefined;
+      throw error;
+    }
   }
 
   private end(uuid: string): void {
