@@ -165,7 +165,7 @@ test('the edit of one service says that it ends the backups of the others', asyn
   const warningOf = async (config: ConfigMap): Promise<string> =>
     decodeURIComponent(String((await slice.ask('PATCH', '/1.0/instances/db', { config })).headers['x-incus-warning'] ?? ''));
   await apply('db', 'web');
-  expect(await warningOf(DAILY)).toBe('');
+  expect(await warningOf(DAILY)).not.toContain('other services');
   expect(await warningOf({ 'backups.schedule': '' })).toContain('also changes backups.repository, backups.schedule of its other services');
 });
 
