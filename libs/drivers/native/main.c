@@ -1,4 +1,5 @@
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "sidecar.h"
@@ -58,12 +59,15 @@ static const struct {
 	{ "proxy", command_proxy },
 	{ "reap", command_reap },
 	{ "relay", command_relay },
+	{ "revive", command_revive },
 	{ "sandbox", command_sandbox },
 	{ "shift", command_shift },
 	{ "stage", command_stage },
 	{ "stage-all", command_stage_all },
 	{ "stamps", command_stamps },
+	{ "stand-in", command_stand_in },
 	{ "thaw", command_thaw },
+	{ "tmpfs-archive", command_tmpfs_archive },
 	{ "unbindable", command_unbindable },
 	{ "unmount", command_unmount },
 	{ "vsock", command_vsock },
@@ -72,6 +76,8 @@ static const struct {
 
 int main(int argc, char **argv)
 {
+	if (argc == 1 && getenv("CRTOOLS_SCRIPT_ACTION") != NULL)
+		return criu_step(getenv("CRTOOLS_SCRIPT_ACTION"));
 	if (argc >= 2) {
 		for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
 			if (strcmp(argv[1], commands[i].name) == 0)

@@ -54,16 +54,22 @@ int command_probe(int argc, char **argv);
 int command_proxy(int argc, char **argv);
 int command_reap(int argc, char **argv);
 int command_relay(int argc, char **argv);
+int command_revive(int argc, char **argv);
 int command_sandbox(int argc, char **argv);
 int command_shift(int argc, char **argv);
 int command_stage(int argc, char **argv);
 int command_stage_all(int argc, char **argv);
 int command_stamps(int argc, char **argv);
+int command_stand_in(int argc, char **argv);
 int command_thaw(int argc, char **argv);
+int command_tmpfs_archive(int argc, char **argv);
 int command_unbindable(int argc, char **argv);
 int command_unmount(int argc, char **argv);
 int command_vsock(int argc, char **argv);
 int command_widen(int argc, char **argv);
+
+/* criu-step.c: returns the exit status of the process. */
+int criu_step(const char *step);
 
 /* nodes.c */
 bool is_on_zfs(int fd);

@@ -14,6 +14,7 @@
 #include <fcntl.h>
 #include <linux/openat2.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -135,6 +136,22 @@ static void await_helper(const char *run_dir, const char *key, const char *name)
 		poll(&(struct pollfd){ .fd = helper.pidfd, .events = POLLIN }, 1, DRAIN_WAIT_MS);
 }
 
+/* The first process of a restored container is no child of LXC. It outlives its stand-in if revive.c was killed. */
+static void end_guest(const char *run_dir, const char *key)
+{
+	char path[4096], record[128];
+	unsigned long long start_time;
+	struct task init;
+	pid_t pid;
+
+	snprintf(path, sizeof(path), "%s/%s/init", run_dir, key);
+	if (read_file(path, record, sizeof(record)) <= 0 || sscanf(record, "%d %llu", &pid, &start_time) != 2 ||
+	    task_open(&init, pid, start_time) < 0)
+		return;
+	syscall(SYS_pidfd_send_signal, init.pidfd, SIGKILL, NULL, 0);
+	poll(&(struct pollfd){ .fd = init.pidfd, .events = POLLIN }, 1, DRAIN_WAIT_MS);
+}
+
 /* Best effort: without the copy, the daemon reports the end without naming the memory. */
 static void keep_memory_events(const char *run_dir, const char *key)
 {
@@ -167,6 +184,7 @@ int command_hook(int argc, char **argv)
 	if (strcmp(argv[4], "start") == 0)
 		return record_start(argv[2], argv[3]);
 	if (strcmp(argv[4], "drain") == 0) {
+		end_guest(argv[2], argv[3]);
 		keep_memory_events(argv[2], argv[3]);
 		await_helper(argv[2], argv[3], "intercept");
 		await_helper(argv[2], argv[3], "output");

@@ -19,11 +19,11 @@ export async function readRunRecord(runDir: string, key: string): Promise<RunRec
 }
 
 /**
- * Records an instance that is a single process, so that `incus-sidecar fence` can kill it. The write is synchronous, to keep the time short
- * in which the process runs without a record.
+ * Records an instance, so that `incus-sidecar fence` can kill it. The write is synchronous, to keep the time short in which the process runs
+ * without a record. @param monitor Default: the instance is a single process.
  */
-export function writeRunRecord(runDir: string, key: string, { pid, startTicks }: ProcessIdentity): void {
+export function writeRunRecord(runDir: string, key: string, init: ProcessIdentity, monitor = init): void {
   const path = join(runDir, key, 'init');
-  writeFileSync(`${path}.new`, `${pid} ${startTicks} ${pid} ${startTicks}\n`, { mode: 0o600 });
+  writeFileSync(`${path}.new`, `${init.pid} ${init.startTicks} ${monitor.pid} ${monitor.startTicks}\n`, { mode: 0o600 });
   renameSync(`${path}.new`, path);
 }

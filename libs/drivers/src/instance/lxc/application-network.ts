@@ -1,4 +1,7 @@
 import { isTrue, listItems } from '@incus/api/values/go-text.js';
+import { Fault } from '@incus/base/fault.js';
+import { launchForking } from '../../host/helpers/launch.js';
+import type { ProcessIdentity } from '../../host/kernel/detached.js';
 import { ifPresent } from '../../host/files/if-present.js';
 import { inRouteOrder } from '../spec/default-route.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
@@ -35,6 +38,14 @@ const familyWords = ({ address, gateway }: FamilyAddressing = { address: '', gat
 export async function saveDhcpCommand({ dhcpArguments }: ApplicationFiles, command: readonly string[]): Promise<void> {
   await writeFile(`${dhcpArguments}.new`, JSON.stringify(command.slice(1)), { mode: 0o600 });
   await rename(`${dhcpArguments}.new`, dhcpArguments);
+}
+
+/** Starts the client with its saved arguments, as LXC's hook does. @throws Fault `internal` */
+export async function startDhcpClient(sidecarPath: string, files: ApplicationFiles, initPid: number): Promise<ProcessIdentity> {
+  const words = JSON.parse(await readFile(files.dhcpArguments, 'utf8')) as string[];
+  const failure = async (): Promise<Fault> =>
+    new Fault('internal', `Failed to configure the network of the container: ${await dhcpComplaint(files)}`);
+  return launchForking([sidecarPath, ...words], files.dhcpRecord, failure, { env: { LXC_PID: String(initPid) } });
 }
 
 /** The last line of the client's log. */

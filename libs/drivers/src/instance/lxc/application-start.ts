@@ -168,7 +168,7 @@ function sysctlsOf(spec: ContainerSpec): Record<string, string> {
   };
 }
 
-const fileMount = (source: string, target: string, readonly: boolean): MountSpec => ({
+export const fileMount = (source: string, target: string, readonly: boolean): MountSpec => ({
   device: target,
   source,
   target,

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { CAPABILITIES } from '@incus/api/instances/oci-process.js';
 import { readSmallFile } from '../../host/files/if-present.js';
 import type { ProcessIdentity } from '../../host/kernel/detached.js';
+import { readFileSync, renameSync, writeFileSync } from '../../host/lanes/blocking.js';
 import type { InitSpec } from '../spec/instance-spec.js';
 
 const ALL_CAPABILITIES = 2n ** 64n - 1n;
@@ -20,4 +21,11 @@ export function limitsOfInit({ application }: InitSpec): string {
 export function cgroupsAtStart(dir: string, { pid, startTicks }: ProcessIdentity): string | undefined {
   const [owner, _limits, _label, ...cgroups] = (readSmallFile(join(dir, 'confinement')) ?? '').split('\n');
   return owner === `${pid} ${startTicks}` ? cgroups.join('\n') : undefined;
+}
+
+/** A restored first process takes the record of its stand-in, which LXC has confined. */
+export function passConfinementTo(dir: string, { pid, startTicks }: ProcessIdentity): void {
+  const path = join(dir, 'confinement');
+  writeFileSync(`${path}.new`, readFileSync(path, 'utf8').replace(/^.*/, `${pid} ${startTicks}`), { mode: 0o600 });
+  renameSync(`${path}.new`, path);
 }

@@ -1,5 +1,4 @@
 import { dirname } from 'node:path';
-import { Fault } from '@incus/base/fault.js';
 import { readSmallFile } from '../../host/files/if-present.js';
 import { HelperGroup } from '../../host/helpers/helper-group.js';
 import type { HelperKindName } from '../../host/helpers/helper-kinds.js';
@@ -15,7 +14,7 @@ import { Relays } from '../proxies/relays.js';
 import type { RunRecord } from '../run-record.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
 import { type ApplicationFiles, applicationFilesOf, asStarted } from './application-files.js';
-import { dhcpCommand, dhcpComplaint, saveDhcpCommand } from './application-network.js';
+import { dhcpCommand, saveDhcpCommand, startDhcpClient } from './application-network.js';
 import { interceptionPolicy } from './interception.js';
 import { filesOf, type InstanceFiles, type LxcPaths, stampsCommandOf } from './lxc-start.js';
 import { lxcfsRecordOf } from './own-lxcfs.js';
@@ -58,7 +57,8 @@ export class ContainerHelpers {
     this.relays = new Relays(paths, this.owner);
     if (existsSync(files.interceptPolicy))
       this.intercept = this.keep('intercept', files.interceptRecord, { start: () => this.startIntercept() });
-    if (existsSync(dhcpRecord)) this.dhcp = this.keep('dhcp', dhcpRecord, { start: () => this.startDhcp() });
+    if (existsSync(dhcpRecord))
+      this.dhcp = this.keep('dhcp', dhcpRecord, { start: () => startDhcpClient(files.sidecarPath, this.application, record.init.pid) });
     if (/^lxc\.hook\.start-host = .* stamps /m.test(readSmallFile(files.config) ?? ''))
       this.stamps = this.keep('stamps', stampsRecord, { find: () => this.findStamps(), start: () => this.startStamps() });
     if (existsSync(outputRecord)) this.lasting.push(this.keep('output', outputRecord));
@@ -107,13 +107,6 @@ export class ContainerHelpers {
     const processes = [record.init, record.monitor].flatMap(({ pid, startTicks }) => [String(pid), startTicks]);
     const failure = 'Failed to start system call interception';
     return launchForking([sidecarPath, 'intercept', dir, interceptLog, ...processes, ...joinableGroups(groups)], interceptRecord, failure);
-  }
-
-  private async startDhcp(): Promise<ProcessIdentity> {
-    const words = JSON.parse(await readFile(this.application.dhcpArguments, 'utf8')) as string[];
-    const failure = async (): Promise<Fault> =>
-      new Fault('internal', `Failed to configure the network of the container: ${await dhcpComplaint(this.application)}`);
-    return launchForking([this.files.sidecarPath, ...words], this.application.dhcpRecord, failure, this.asHook());
   }
 
   private startStamps(): Promise<ProcessIdentity> {

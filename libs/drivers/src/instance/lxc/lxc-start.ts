@@ -82,7 +82,10 @@ const TRIES_MAX = 5;
 const GROUP_TAKEN_AWAY = /No such (file or directory|device) - Failed to enter cgroup/;
 
 /** The CPUs and the devices of the host that the container may use. */
-type Grants = Required<Pick<LxcConfigInput, 'cpuset' | 'mountedDevices'>>;
+interface Grants extends Required<Pick<LxcConfigInput, 'cpuset' | 'mountedDevices'>> {
+  /** For a restore: returns the path of the configuration that LXC starts instead of the container's. */
+  readonly standIn?: ((input: LxcConfigInput) => Promise<string>) | undefined;
+}
 
 /**
  * Writes what a start needs and starts the container. Returns when its init process runs.
@@ -111,7 +114,7 @@ async function tryToStart(
   paths: LxcPaths,
   facts: HostFacts,
   spec: ContainerSpec,
-  { cpuset, mountedDevices }: Grants,
+  { cpuset, mountedDevices, standIn }: Grants,
 ): Promise<FailedStart | undefined> {
   const files = await prepareFiles(paths, facts, spec);
   const limits = [...cgroupSettings(spec.config, facts), ...throttleSettings(new Map(), await diskThrottles(spec), facts)];
@@ -124,10 +127,12 @@ async function tryToStart(
   if (application !== undefined && networkCommand !== undefined) await saveDhcpCommand(application, networkCommand);
   const outputCommand = outputCommandOf(paths, files, spec);
   const stampsCommand = application && stampsCommandOf(files, application);
-  await writeFile(files.config, renderLxcConfig({ ...input, networkCommand, outputCommand, stampsCommand }), { mode: 0o640 });
+  const whole = { ...input, networkCommand, outputCommand, stampsCommand };
+  await writeFile(files.config, renderLxcConfig(whole), { mode: 0o640 });
+  const started = (await standIn?.(whole)) ?? files.config;
   // Not in the configuration: with `lxc.log.file` there, the tool of LXC 6.0.4 leaves the log empty.
   const log = ['--logfile', files.logFile, '--logpriority', logLevelOf(spec.config, application !== undefined)];
-  const tool = ['lxc-start', '--daemon', '-P', paths.lxcPath, '-n', spec.key, '-f', files.config, ...log] as const;
+  const tool = ['lxc-start', '--daemon', '-P', paths.lxcPath, '-n', spec.key, '-f', started, ...log] as const;
   const launch = [paths.sidecarPath, 'launch', asksForFilter(spec.config) ? files.filterCache : '-'] as const;
   const env = { PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin' };
   // Last, because a slow disk may have held the steps above for longer than the lease lasts.

@@ -89,6 +89,17 @@ import { InitExits } from './init-exits.js';
 import { wasFenced } from '../lease/member-lease.js';
 import type { MemoryKillCounting, MemoryKills } from '../capabilities/memory-kills.js';
 import { keepMemoryEvents, keptMemoryKills } from './memory-events.js';
+import type { ProcessSaving } from '../capabilities/process-saving.js';
+import type { StateKeeping } from '../capabilities/state-keeping.js';
+import type { IdRange } from '../spec/id-range.js';
+import { type ContainerRestore, wasRestoring } from './state/container-restore.js';
+import { ContainerStates } from './state/container-states.js';
+
+/** A dump cannot be interrupted, so a cancel takes effect at its end. */
+const unlessAborted = (signal: AbortSignal, work: () => Promise<void>) => (): Promise<void> => {
+  signal.throwIfAborted();
+  return work();
+};
 
 /**
  * Runs containers with the command-line tools of the distribution's LXC.
@@ -105,7 +116,9 @@ export class LxcDriver
     UsageReader,
     GuestRecognizing,
     ApplicationRecords,
-    MemoryKillCounting
+    MemoryKillCounting,
+    StateKeeping,
+    ProcessSaving
 {
   readonly type = 'container';
   private facts: HostFacts | undefined;
@@ -118,6 +131,7 @@ export class LxcDriver
   private readonly proxies: NatProxies;
   private readonly sources: MadeSources;
   private readonly profiles: ContainerProfiles;
+  private readonly states: ContainerStates;
 
   constructor(private readonly paths: LxcPaths) {
     const host = (): HostFacts => this.host();
@@ -126,6 +140,11 @@ export class LxcDriver
     this.proxies = new NatProxies(paths.runDir);
     this.sources = new MadeSources(paths.devicesDir, paths.sidecarPath);
     this.profiles = new ContainerProfiles(paths);
+    this.states = new ContainerStates(paths, this.running, {
+      start: (spec, signal, restore) => this.launch(spec, signal, restore),
+      discard: (ref) => this.abandon(ref).then(() => this.forget(ref)),
+      isFrozen: (ref) => this.isFrozen(ref),
+    });
     this.hooks = new HookSocket(paths.runDir, (key, target) => this.running.onStopping(key, target));
     this.exits = new InitExits(paths.lxcPath, (key, cause, exitStatus) => {
       const container = this.running.watched.get(key);
@@ -178,7 +197,31 @@ export class LxcDriver
     }
   }
 
-  async start(spec: ContainerSpec, signal: AbortSignal): Promise<InstanceHandle> {
+  start(spec: ContainerSpec, signal: AbortSignal): Promise<InstanceHandle> {
+    return this.launch(spec, signal, undefined);
+  }
+
+  startFromState(spec: ContainerSpec, path: string, signal: AbortSignal): Promise<InstanceHandle> {
+    return this.states.restore(spec, path, signal);
+  }
+
+  saveState(spec: ContainerSpec, path: string, signal: AbortSignal, record: () => Promise<void>): Promise<void> {
+    return this.states.save(spec, path, { leavesRunning: false, whileHeld: unlessAborted(signal, record) });
+  }
+
+  copyState(spec: ContainerSpec, path: string, signal: AbortSignal, meanwhile: () => Promise<void>): Promise<void> {
+    return this.states.save(spec, path, { leavesRunning: true, whileHeld: unlessAborted(signal, meanwhile) });
+  }
+
+  async hostStateObstacle(idmap: readonly IdRange[]): Promise<string | undefined> {
+    return (await this.states.criu(idmap)).obstacle;
+  }
+
+  stateObstacle(spec: ContainerSpec): Promise<string | undefined> {
+    return this.states.obstacle(spec);
+  }
+
+  private async launch(spec: ContainerSpec, signal: AbortSignal, restore: ContainerRestore | undefined): Promise<InstanceHandle> {
     // lxcfs may have started or died since the last check.
     const facts = { ...this.host(), lxcfs: await findLxcfs() };
     if ((await this.running.find(spec)) !== undefined) throw conflict('The instance is already running', coded('instance-started'));
@@ -196,12 +239,15 @@ export class LxcDriver
       // Access to a device is granted by the path of its source, as it was given.
       const grants = { cpuset: cpus === undefined ? undefined : formatCpuset(cpus), mountedDevices: await mountedDeviceRules(spec) };
       const mounts = await withStartMounts(this.paths, { ...spec, sharedNetwork }, async (staged) => {
-        await withStartAdditions(this.paths, confined, staged, (host) => startContainer(this.paths, host, staged, grants));
+        await withStartAdditions(this.paths, confined, staged, async (host) => {
+          await startContainer(this.paths, host, staged, { ...grants, standIn: restore && ((input) => restore.standIn(input)) });
+          await restore?.resume(host, staged, signal);
+        });
         return staged.mounts;
       });
       const record = await readRunRecord(this.paths.runDir, spec.key);
       if (record === undefined) throw new Fault('internal', 'LXC did not report the process of the instance');
-      if (signal.aborted) throw new Fault('internal', 'The start was cancelled');
+      if (signal.aborted && restore === undefined) throw new Fault('internal', 'The start was cancelled');
       requireOwnerRuns(sharedNetwork);
       await delegateDatasets(filesOf(this.paths, spec.key).datasets, record.init.pid, spec.datasets);
       const container = this.running.adopt(spec, record);
@@ -237,6 +283,7 @@ export class LxcDriver
     const isKnown = this.running.watched.has(ref.key);
     const container = await this.running.find(ref);
     if (container === undefined) return undefined;
+    if (!isKnown && wasRestoring(this.paths, ref.key)) return void (await this.abandon(ref));
     container.id = ref.id;
     if (!isKnown) await this.sources.removeStaged(ref.key);
     return { pid: container.record.init.pid };
@@ -392,6 +439,7 @@ export class LxcDriver
   }
 
   async exec(spec: ContainerSpec, _handle: InstanceHandle, request: ExecRequest): Promise<ExecSession> {
+    await this.running.watched.get(spec.key)?.saving;
     const { record, groups, helpers } = await this.running.require(spec);
     await helpers.intercept?.ensure();
     const { filterCache } = filesOf(this.paths, spec.key);
@@ -495,7 +543,7 @@ export class LxcDriver
   }
 
   /** Removes everything that a failed or aborted start has created. */
-  private async abandon(spec: ContainerSpec): Promise<void> {
+  private async abandon(spec: InstanceRef): Promise<void> {
     const container = await this.running.find(spec);
     if (container === undefined) {
       // A start that hung may have come as far as a monitor without a record; mostly there is nothing to stop.

@@ -28,6 +28,8 @@ export interface RunningContainer {
   readonly helpers: ContainerHelpers;
   /** Resolves after the start has returned. A short command can end before that, and its end must be reported second. */
   startReported?: Promise<void>;
+  /** Resolves when the last attempt to save its memory has ended. */
+  saving?: Promise<unknown>;
   /** See `InstanceDriver.withFormerMounts`. */
   readonly hasFormerMounts: boolean;
   /** Undefined until the first check. */

@@ -44,6 +44,8 @@ export function seccompProfile(
   if (!useDefault || isTrue(useDefault)) {
     lines.push('reject_force_umount', '[all]', ...[...DEFAULT_DENIED, ...hidden].map((name) => `${name} errno ${ENOSYS}`));
   }
+  // CRIU cannot save an io_uring. Programs do without it, as in Docker.
+  if (isTrue(config['migration.stateful'])) lines.push('[all]', `io_uring_setup errno ${ENOSYS}`);
   const denied = config['security.syscalls.deny'] || config['security.syscalls.blacklist'] || '';
   const deniedCalls = new Set(denied.split('\n').map((line) => line.trim().split(/\s/)[0]));
   lines.push(...intercepted.filter(([call]) => !deniedCalls.has(call)).map((rule) => rule.join(' ')));

@@ -59,6 +59,8 @@ export interface ContainerSpec extends CommonSpec {
   readonly showsLaterMounts?: boolean;
   /** Starts with an lxcfs process of its own, instead of that of the host. */
   readonly hasOwnLxcfs?: boolean;
+  /** Seals its saved state. The daemon sets it to save or to restore one. */
+  readonly stateKey?: Uint8Array;
   /** The driver sets it during a start, from `oci.network`. */
   readonly sharedNetwork?: SharedNetwork | undefined;
 }

@@ -1,0 +1,104 @@
+import { dirname, join } from 'node:path';
+import { quote } from '@incus/api/values/go-text.js';
+import { ifPresent } from '../../../host/files/if-present.js';
+import { copyFile, lstat, readFile } from '../../../host/lanes/files.js';
+import { runOk, TRANSFER } from '../../../host/programs/process.js';
+import { cannotSave } from '../../capabilities/process-saving.js';
+import type { ContainerSpec } from '../../spec/instance-spec.js';
+import { applicationFilesOf } from '../application-files.js';
+import { cgroupsAtStart } from '../confinement-record.js';
+import { filesOf, type LxcPaths } from '../lxc-start.js';
+import { mountTarget } from '../mount-target.js';
+import type { RunningContainer } from '../running-container.js';
+import { cgroupOptions, commonOptions, withCriu } from './criu-run.js';
+import { CONSOLE, mountPointsIn, sourcesIn } from './given-mounts.js';
+import { forgetOuterMasters } from './mount-masters.js';
+import { type Manifest, STATE_VERSION, type StateDirectory } from './state-directory.js';
+import { lastingSession, sessionObstacle } from './state-obstacles.js';
+import { termsOf } from './state-terms.js';
+
+/** The guest has mapped or opened them, and a start would write them anew. */
+export const KEPT_FILES = ['init', 'hosts', 'hostname', 'resolvConf'] as const;
+
+/** Deleted files that are still open are part of the state, and the volume's quota bounds them. */
+const DUMP_OPTIONS = ['--skip-in-flight', '--ghost-limit', '1G', '--timeout', '30'];
+
+export interface Dump {
+  readonly criu: string;
+  readonly spec: ContainerSpec;
+  readonly container: RunningContainer;
+  readonly state: StateDirectory;
+  readonly leavesRunning: boolean;
+  /** Runs when the state is complete, and the guest is still held. If it fails, the guest runs on. */
+  readonly whileHeld: () => Promise<void>;
+}
+
+/** @throws Fault. The guest then runs on, and there is no state. */
+export async function dumpContainer(paths: LxcPaths, dump: Dump): Promise<void> {
+  const { criu, spec, container, state } = dump;
+  const files = filesOf(paths, spec.key);
+  const { init } = container.record;
+  const cgroups = cgroupsAtStart(files.dir, init);
+  if (cgroups === undefined) throw cannotSave('an earlier release has started it. Restart it');
+  const manifest = await manifestOf(paths, dump);
+  const log = join(dirname(files.logFile), 'criu-dump.log');
+  const command = [
+    ...([criu, 'dump', '--tree', String(init.pid), '--images-dir', state.images, '--work-dir', files.dir] as const),
+    ...commonOptions(paths.sidecarPath, log),
+    ...DUMP_OPTIONS,
+    ...cgroupOptions(cgroups),
+    ...manifest.mounts.flatMap((point, index) => ['--external', `mnt[${point}]:${index}`]),
+    ...(manifest.terminal === undefined ? [] : ['--external', manifest.terminal]),
+    ...(dump.leavesRunning ? ['--leave-running'] : []),
+  ] as const;
+  try {
+    await state.create();
+    await withCriu({ command, dir: files.dir, log, steps: ['post-dump'], failure: 'CRIU failed to save the container' }, async (run) => {
+      await run.nextStep();
+      await complete(paths, dump, manifest);
+      await dump.whileHeld();
+      run.release();
+      await run.untilEnded();
+    });
+  } catch (error) {
+    await state.remove();
+    throw error;
+  }
+}
+
+async function manifestOf(paths: LxcPaths, { spec, container }: Dump): Promise<Manifest> {
+  const files = filesOf(paths, spec.key);
+  const { pid } = container.record.init;
+  const disks = await Promise.all(spec.mounts.map(async (mount) => ({ ...mount, target: await mountTarget(`/proc/${pid}/root`, mount) })));
+  const started = sourcesIn(await readFile(files.config, 'utf8'));
+  const given = new Set([...started.keys(), ...disks.map(({ target }) => target), CONSOLE]);
+  const mounts = mountPointsIn(await readFile(`/proc/${pid}/mountinfo`, 'utf8')).filter((point) => given.has(point));
+  const covered = mounts.find((point, index) => mounts.indexOf(point) !== index);
+  if (covered !== undefined) throw cannotSave(`it has mounted something over ${quote(covered)}`);
+  const inMemory = disks.filter(({ made, readonly }) => made?.kind === 'tmpfs' && !readonly).map(({ target }) => target);
+  const hasSizedShm = started.has('/dev/shm') && !disks.some(({ target }) => target === '/dev/shm');
+  const console = mounts.includes(CONSOLE) ? await lstat(`/proc/${pid}/root${CONSOLE}`) : undefined;
+  const output = await ifPresent(lstat(applicationFilesOf(paths, spec.key).output));
+  return {
+    version: STATE_VERSION,
+    terms: termsOf(spec, files),
+    mounts,
+    archived: mounts.filter((point) => inMemory.includes(point) || (hasSizedShm && point === '/dev/shm')),
+    terminal: console && `tty[${console.rdev.toString(16)}:${console.dev.toString(16)}]`,
+    output: output && { mode: output.mode & 0o777, uid: output.uid, gid: output.gid },
+  };
+}
+
+/** Adds what CRIU does not save. */
+async function complete(paths: LxcPaths, { spec, container, state }: Dump, manifest: Manifest): Promise<void> {
+  // One may have begun just before the dump.
+  const session = await lastingSession(container);
+  if (session !== undefined) throw cannotSave(sessionObstacle(session));
+  const { pid, startTicks } = container.record.init;
+  for (const [index, point] of manifest.archived.entries())
+    await runOk([paths.sidecarPath, 'tmpfs-archive', String(pid), startTicks, 'save', point, state.archive(index)], TRANSFER);
+  const application = applicationFilesOf(paths, spec.key);
+  for (const name of KEPT_FILES) await ifPresent(copyFile(application[name], state.file(name)));
+  await forgetOuterMasters(state.images);
+  await state.seal(manifest);
+}
