@@ -21,7 +21,8 @@ export type EvacuationStep =
   | { readonly kind: 'stateful-stop' }
   /** @param isLive It runs, and runs on. @param isRefresh It runs, stops for the last changes, and starts again. Default: it is stopped. */
   | { readonly kind: 'move'; readonly to: string; readonly isLive?: boolean; readonly isRefresh?: boolean; readonly group?: MovedGroup }
-  | { readonly kind: 'start' };
+  /** @param needsMemory If it does not resume from its saved state, it stays stopped. */
+  | { readonly kind: 'start'; readonly needsMemory?: boolean };
 
 export interface MovableInstance {
   readonly id: number;
@@ -40,7 +41,11 @@ export interface MovableInstance {
   readonly isRunning: boolean;
   /** It runs, and its memory can be saved or sent to another member. */
   readonly canMoveLive: boolean;
-  /** Members whose CPUs cannot take it while it runs, by name, each with the reason. */
+  /** A running container that asks to resume from its memory after a move with a short stop. */
+  readonly keepsMemory?: boolean;
+  /** Why that memory cannot be saved. */
+  readonly memoryObstacle?: string | undefined;
+  /** Members that cannot take its memory, as for their CPUs, by name, each with the reason. */
   readonly cpuRefusals?: ReadonlyMap<string, string> | undefined;
   /** It runs, or ran until its member or an evacuation ended it. */
   readonly ranBefore: boolean;
@@ -54,7 +59,10 @@ export interface MovableInstance {
 }
 
 /** What an instance needs of the target of a live migration. */
-export const liveWish = ({ wish, cpuRefusals }: MovableInstance): Wish => ({ ...wish, unfit: cpuRefusals });
+export const liveWish = ({ wish, cpuRefusals }: MovableInstance): Wish => ({
+  ...wish,
+  unfit: wish.unfit === undefined ? cpuRefusals : new Map([...(cpuRefusals ?? []), ...wish.unfit]),
+});
 
 export interface InstancePlan {
   readonly instance: MovableInstance;
@@ -116,10 +124,11 @@ export function* evacuationPlanning(input: EvacuationInput): Planning<MovableIns
   };
   for (const instance of instances) {
     const wanted = wantedFor(instance);
-    if (instance.isRunning && wanted.mode === 'live-migrate' && !instance.canMoveLive)
-      unsupported.push({ instance, what: 'live migration of containers, and of virtual machines without migration.stateful' });
-    else if (instance.isRunning && wanted.mode === 'stateful-stop' && !instance.canMoveLive)
-      unsupported.push({ instance, what: 'stateful stop of containers, and of virtual machines without migration.stateful' });
+    const losesMemory = instance.isRunning && !instance.canMoveLive && instance.keepsMemory !== true;
+    if (losesMemory && wanted.mode === 'live-migrate')
+      unsupported.push({ instance, what: 'live migration of instances without migration.stateful' });
+    else if (losesMemory && wanted.mode === 'stateful-stop')
+      unsupported.push({ instance, what: 'stateful stop of instances without migration.stateful' });
     else plans.push(withStartProtection(yield* planOne({ ...instance, wish: wishFor(instance) }, wanted, planner, isResumed)));
   }
   return { plans, unsupported };
@@ -131,7 +140,7 @@ function ownMode(instance: MovableInstance): Wanted {
   if (instance.policy !== 'auto') return { mode: instance.policy, reason: `cluster.evacuate is ${instance.policy}` };
   if (instance.bound !== undefined) return { mode: 'stop', reason: instance.bound };
   if (instance.canMoveLive) return { mode: 'live-migrate', reason: 'can go to another member while it runs', mayRestart: true };
-  return { mode: 'migrate', reason: 'can go to another member' };
+  return { mode: instance.keepsMemory === true ? 'refresh-migrate' : 'migrate', reason: 'can go to another member' };
 }
 
 interface Wanted {
@@ -153,7 +162,9 @@ function* planOne(
   const { mode, reason } = wanted;
   if (mode === 'stateful-stop' && instance.isRunning) return { instance, steps: [{ kind: 'stateful-stop' }], reason };
   if (!isMove(mode)) return { instance, steps: stopOf(instance, mode), reason };
-  const hasLiveTarget = mode === 'live-migrate' && instance.canMoveLive && planner.suitable(liveWish(instance)).length > 0;
+  const takesMemory =
+    instance.keepsMemory === true ? instance.memoryObstacle === undefined : mode === 'live-migrate' && instance.canMoveLive;
+  const hasLiveTarget = takesMemory && planner.suitable(liveWish(instance)).length > 0;
   const placement = yield* planner.take(instance, hasLiveTarget ? liveWish(instance) : instance.wish);
   if (placement.chosen === undefined) {
     const reasons = explain(placement) || 'there is no other';
@@ -169,6 +180,7 @@ const withRules = (reason: string, placement: Placement): string =>
     .join('; ');
 
 function planMove(instance: MovableInstance, { mode, reason, mayRestart }: Wanted, to: string, isResumed: boolean): InstancePlan {
+  if (instance.keepsMemory === true && (mode !== 'migrate' || hasCopyOn(instance, to))) return moveWithMemory(instance, to, reason);
   const isLive = mode === 'live-migrate' && instance.canMoveLive;
   const refusal = isLive ? instance.cpuRefusals?.get(to) : undefined;
   // A live migration that was asked for is tried all the same: it fails with the reason, and the instance runs on.
@@ -179,6 +191,18 @@ function planMove(instance: MovableInstance, { mode, reason, mayRestart }: Wante
   const start: EvacuationStep[] = shouldRun ? [{ kind: 'start' }] : [];
   const why = refusal === undefined ? reason : restartReason(to, refusal);
   return { instance, steps: [...stopOf(instance, mode), stoppedMove(instance, mode, to), ...start], reason: why };
+}
+
+/** Why a container would restart on that member. Undefined: it resumes there. */
+export function memoryLoss({ keepsMemory, memoryObstacle, cpuRefusals }: MovableInstance, member: string): string | undefined {
+  const refusal = cpuRefusals?.get(member);
+  return keepsMemory === true ? (memoryObstacle ?? (refusal && `${member} ${refusal}`)) : 'it lacks migration.stateful';
+}
+
+function moveWithMemory(instance: MovableInstance, to: string, reason: string): InstancePlan {
+  const loss = memoryLoss(instance, to);
+  const steps = [{ kind: 'move', to, isRefresh: true }] as const;
+  return { instance, steps, reason: loss === undefined ? `${reason}; keeps its memory` : `needs a restart: ${loss}` };
 }
 
 /** Only a move with a refresh takes the instance's local volumes along. */
@@ -233,6 +257,7 @@ export function planRestore({ member, here, away, layout: given = new Layout() }
     const forbidden = layout.judge(labelled, member).refusal;
     if (labelled !== undefined) layout.put(labelled, forbidden === undefined ? member : instance.location);
     if (forbidden !== undefined) return { instance, steps: [], reason: `${member} ${forbidden}`, isStranded: true };
+    if (instance.keepsMemory === true && instance.policy !== 'migrate') return moveWithMemory(instance, member, 'came from here');
     const refusal = instance.policy === 'live-migrate' ? undefined : instance.cpuRefusals?.get(member);
     if (instance.canMoveLive && refusal === undefined)
       return { instance, steps: [{ kind: 'move', to: member, isLive: true }], reason: 'came from here' };

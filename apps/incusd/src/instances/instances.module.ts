@@ -58,6 +58,8 @@ import { InstanceFiles } from './files/instance-files.js';
 import { GuestEvents } from './guest/guest-events.js';
 import { DeviceMonitor } from './update/device-monitor.js';
 import { ImageDisks } from './create/image-disks.service.js';
+import { MemoryObstacles } from './placement/memory-obstacles.js';
+import { MoveMemory } from './migration/move/move-memory.js';
 import { IdMaps } from './id-maps/id-maps.js';
 import { InstanceCopyService } from './migration/copy/instance-copy.service.js';
 import { CopyPlanner } from './migration/copy/copy-planner.js';
@@ -301,6 +303,7 @@ import { UpdateGates } from './ports/update-gates.js';
     RecoveredInstances,
     RecoveryWriter,
     ClusterCpus,
+    MemoryObstacles,
     ConfigChecks,
     ImageDisks,
     ConsoleService,
@@ -464,6 +467,7 @@ import { UpdateGates } from './ports/update-gates.js';
     RestorePlanner,
     SnapshotRollback,
     SavedMemory,
+    MoveMemory,
     InstanceDevices,
     SpecBuilder,
     { provide: StartupSnapshots.token, useClass: ScheduledStartupSnapshots },
@@ -487,6 +491,7 @@ import { UpdateGates } from './ports/update-gates.js';
     InstanceAclsReconciler,
     InstanceExportKind,
     ClusterCpus,
+    MemoryObstacles,
     ConfigChecks,
     GuestEvents,
     HealthMonitor,

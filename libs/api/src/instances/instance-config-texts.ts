@@ -56,7 +56,7 @@ export const INSTANCE_CONFIG_TEXTS = {
   ],
   'limits.memory': ['Memory that the instance may use: a size such as `512MiB`, or a share of the host such as `10%`.', 'all'],
   'limits.memory.oom_priority': ['From -1000 to 1000. When the host runs out of memory, higher numbers are killed first.', '`0`'],
-  'migration.stateful': ['Allows live migration, stateful stop and stateful snapshots of a VM.', '`false`'],
+  'migration.stateful': ['Allows live migration, stateful stop and stateful snapshots. A container then gets no `io_uring`.', '`false`'],
   'raw.apparmor': ['Rules that are added to the AppArmor profile, where the host has AppArmor. A container gets them at its next start.'],
   'raw.idmap': [
     'Maps host UIDs and GIDs into the container, or into the shared directories of a VM, one entry per line: `both 1000 1000`.',

@@ -51,6 +51,7 @@ CREATE TABLE auth_colleagues_clients (id INTEGER PRIMARY KEY AUTOINCREMENT NOT N
   token_id INTEGER, FOREIGN KEY (colleague_id) REFERENCES auth_colleagues (id) ON DELETE CASCADE,
   FOREIGN KEY (certificate_id) REFERENCES certificates (id) ON DELETE CASCADE,
   FOREIGN KEY (token_id) REFERENCES certificates_tokens (id) ON DELETE CASCADE);
+CREATE TABLE state_keys (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, secret TEXT NOT NULL);
 ALTER TABLE instances_failovers ADD COLUMN earlier_image TEXT;
 `,
   sqlWhenFrom: keptDefaults(26),

@@ -24,6 +24,9 @@ import { labelledOf } from '@incus/scheduler/layout.js';
 import type { Candidate, Wish } from '@incus/scheduler/placement.js';
 import { type Planning, steered, unsteered } from '@incus/scheduler/planner.js';
 import { layoutOf } from '../../instances/core/placement-rules.js';
+import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
+import { keepsMemory } from '../../instances/core/keeps-memory.js';
+import { MemoryObstacles } from '../../instances/placement/memory-obstacles.js';
 import { ClusterCpus } from '../../instances/placement/cluster-cpus.service.js';
 import { hostShutdownMs } from '../../instances/lifecycle/power-actions.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
@@ -54,6 +57,7 @@ export class MovableInstances {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(RemoteInstances) private readonly remote: RemoteInstances,
     @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
+    @Inject(MemoryObstacles) private readonly memory: MemoryObstacles,
   ) {}
 
   /** Those on a member, and where else there is room. It deletes the ones that it keeps ready by itself. */
@@ -84,13 +88,18 @@ export class MovableInstances {
     return this.store.readNow((view) => records.map((record) => this.describe(view, record, running.has(record.id))));
   }
 
-  /** Adds to each running VM which members lack a CPU flag that it uses. */
+  /** Adds to each guest that would move with its memory which members cannot take that. */
   async withCpuRefusals(instances: readonly MovableInstance[]): Promise<MovableInstance[]> {
     const live = this.store.readNow((view) =>
       instances.flatMap(({ id, canMoveLive }) => (canMoveLive ? (findInstanceById(view, id) ?? []) : [])),
     );
-    const refusals = await this.cpus.refusals(live);
-    return instances.map((instance) => ({ ...instance, cpuRefusals: refusals.get(instance.id) }));
+    const saved = this.store.readNow((view) => instances.flatMap((one) => (one.keepsMemory ? (findInstanceById(view, one.id) ?? []) : [])));
+    const members = this.store.readNow(listNodes).filter((node) => node.state !== 'pending' && !isWitness(node));
+    const [refusals, outlooks] = await Promise.all([this.cpus.refusals(live), this.memory.outlooks(saved, members)]);
+    return instances.map((instance) => {
+      const { obstacle, refusals: own } = outlooks.get(instance.id) ?? {};
+      return { ...instance, memoryObstacle: obstacle, cpuRefusals: own ?? refusals.get(instance.id) };
+    });
   }
 
   /** @param isLost The member is fenced: what stays on it keeps no other instance there. @throws Fault */
@@ -151,6 +160,7 @@ export class MovableInstances {
         isTrue(config['migration.stateful']) &&
         limits.unfit === undefined &&
         dependentDisks(record.devices).length === 0,
+      keepsMemory: isRunning && keepsMemory(record),
       ranBefore: isRunning || config['volatile.last_state.power'] === 'RUNNING',
       isStartProtected: isStartProtected(record),
       startsByItself: wantsAutostart(view, record),

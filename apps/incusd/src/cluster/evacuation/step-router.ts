@@ -13,6 +13,7 @@ import { isStartProtected } from '../../instances/core/security-keys.js';
 import { isUnlimited } from '../../core/access/authorizer.js';
 import { isMeantToRun } from '../../instances/core/meant-to-run.js';
 import { InstanceSteps } from './instance-steps.service.js';
+import { keepsMemory } from '../../instances/core/keeps-memory.js';
 import { StartOrder } from './start-order.js';
 import { askedOf } from './asked-step.js';
 
@@ -41,15 +42,32 @@ export class StepRouter {
     await this.peers.ended(node, await this.peers.call(node, 'instanceStep', askedOf(id, step), { caller: asking }), asking);
   }
 
-  /** Starts those that are meant to run, in the order of their dependencies. @throws Fault of the first that fails, after trying all */
-  async resume(caller: Caller | undefined, instances: readonly InstanceRecord[], signal: AbortSignal): Promise<void> {
+  /**
+   * Starts those that are meant to run, in the order of their dependencies. Containers with their memory go first, and wait for nothing.
+   * @throws Fault of the first that fails, after trying all
+   */
+  async resume(
+    caller: Caller | undefined,
+    instances: readonly InstanceRecord[],
+    signal: AbortSignal,
+    { needsMemory = false } = {},
+  ): Promise<void> {
     const due = new Map(instances.filter((one) => isMeantToRun(one) && !isStartProtected(one)).map(({ id, name }) => [id, name]));
     const failures: Error[] = [];
+    const isSaved = (now: InstanceRecord | undefined): boolean => now?.stateful === true && keepsMemory(now);
+    const saved = this.store.readNow((view) => [...due.keys()].filter((id) => isSaved(findInstanceById(view, id))));
     const start = (id: number): Promise<void> =>
-      this.carryOut(caller, id, { kind: 'start' }, signal).catch((error: unknown) => {
-        failures.push(faultFrom(`Instance ${quote(due.get(id) ?? '')} does not start`, error));
-      });
-    await this.order.run([...due.keys()], start, signal);
+      this.carryOut(caller, id, { kind: 'start', ...(needsMemory && saved.includes(id) && { needsMemory }) }, signal).catch(
+        (error: unknown) => {
+          failures.push(faultFrom(`Instance ${quote(due.get(id) ?? '')} does not start`, error));
+        },
+      );
+    await Promise.all(saved.map(start));
+    await this.order.run(
+      [...due.keys()].filter((id) => !saved.includes(id)),
+      start,
+      signal,
+    );
     if (failures[0] !== undefined) throw failures[0];
   }
 }

@@ -79,6 +79,15 @@ export interface AskedStep {
   readonly group?: number[] | undefined;
 }
 
+/** What keeps containers from taking their memory to or from a member. */
+export interface MemoryReport {
+  /** Of the member itself. */
+  readonly obstacle?: string | undefined;
+  readonly cpuFlags: readonly string[];
+  /** By the ID of a running container. */
+  readonly containers: Readonly<Record<string, string | undefined>>;
+}
+
 /** Only the compiler looks at `of`. */
 interface JsonReply<T> {
   readonly kind: 'json';
@@ -311,6 +320,13 @@ export const INTERNAL_CALLS = {
     path: '/internal/cluster/cpus',
     request: z.object({ ids: z.array(integer) }),
     reply: json<CpuReport>(),
+    isRepeatable: true,
+  },
+  memoryObstacles: {
+    method: 'POST',
+    path: '/internal/cluster/instances/memory-obstacles',
+    request: z.object({ ids: z.array(integer) }),
+    reply: json<MemoryReport>(),
     isRepeatable: true,
   },
   /** @returns What failed, a line each. */

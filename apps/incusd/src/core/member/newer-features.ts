@@ -391,6 +391,8 @@ export const NEWER_FEATURES = {
   runJobs: 26,
   // Release 0.4.0 recovers neither their workflows nor the evacuation of a retirement.
   tasks: 26,
+  // The table `state_keys`. Release 0.4.0 would boot a container that arrives with its memory.
+  containerStates: 26,
   // Release 0.4.0 ignores `x-successor` in a removal that is passed on to it.
   successors: 26,
   // Release 0.4.0 refuses the checkpoint tasks `freeze` and `thaw`.
@@ -435,6 +437,7 @@ export const NEWER_CALLS: Readonly<Partial<Record<CallName, number>>> = {
   hostAddresses: 25,
   hostPorts: 24,
   leaveStalledPool: 26,
+  memoryObstacles: 26,
   moveBucket: 26,
   ownSettings: 21,
   poolAnswers: 23,

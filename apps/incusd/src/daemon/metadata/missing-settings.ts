@@ -1,10 +1,6 @@
 import { DEVICE_KINDS, type DeviceKind } from '@incus/api/devices/device-kinds.js';
 import { INSTANCE_CONFIG_KEYS } from '@incus/api/instances/instance-config-keys.js';
-import {
-  isSupportedKey,
-  UNSUPPORTED_KEYS_OF_CONTAINERS,
-  UNSUPPORTED_VALUES_OF_CONTAINERS,
-} from '../../instances/admission/config-checks.js';
+import { isSupportedKey } from '../../instances/admission/config-checks.js';
 import { supportedKinds, unsupportedOptions } from '../../instances/devices/device-rules.js';
 import { ABSENT } from '../../server/server-config-update.service.js';
 
@@ -19,10 +15,6 @@ export function missingSettings(): Readonly<Record<string, readonly string[]>> {
   return {
     'Server keys': Object.keys(ABSENT),
     'Instance keys': instanceKeys.filter((key) => !isSupportedKey(key)),
-    'Container keys that work for VMs': [
-      ...instanceKeys.filter((key) => UNSUPPORTED_KEYS_OF_CONTAINERS.some((pattern) => pattern.test(key))),
-      ...Object.entries(UNSUPPORTED_VALUES_OF_CONTAINERS).flatMap(([key, values]) => values.map((value) => `${key}=${value}`)),
-    ],
     ...Object.fromEntries(INSTANCE_TYPES.map(([type, label]) => [`${label} devices and their options`, missingDevices(type)])),
   };
 }

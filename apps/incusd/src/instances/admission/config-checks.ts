@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { invalid, messageOf, notImplemented } from '@incus/base/fault.js';
 import type { DeviceContext, NetworkFacts } from '@incus/api/devices/device-context.js';
 import { supportedKinds, unsupportedOptions, validateByType } from '../devices/device-rules.js';
@@ -38,15 +39,8 @@ import { because } from '@incus/base/refusal.js';
 const UNSUPPORTED_KEYS: readonly RegExp[] = [/^security\.sev/, /^migration\.incremental\./];
 /** The hardware that some of these keys need, for the error message. */
 const HARDWARE_OF_KEYS: readonly (readonly [pattern: RegExp, needed: string])[] = [[/^security\.sev/, 'an AMD CPU with SEV']];
-/** Keys that work for VMs only. */
-export const UNSUPPORTED_KEYS_OF_CONTAINERS: readonly RegExp[] = [/^migration\.stateful$/];
 /** Values that leave an unsupported key switched off. */
 const HARMLESS = new Set(['', 'false', '0', 'no', 'off', 'auto']);
-
-/** Values that work for VMs only, of keys that containers have as well. */
-export const UNSUPPORTED_VALUES_OF_CONTAINERS: Readonly<Record<string, readonly string[]>> = {
-  'cluster.evacuate': ['live-migrate', 'stateful-stop'],
-};
 
 interface Parts {
   readonly config: ConfigMap;
@@ -119,6 +113,7 @@ export class ConfigChecks {
   /** @throws Fault */
   instance(type: InstanceType, given: Layers, project: string, known: Known = {}): void {
     checkConfig(type, given, known);
+    this.requireStatesKnown(type, given, known);
     this.devices(type, given, project, known);
   }
 
@@ -132,6 +127,7 @@ export class ConfigChecks {
   /** Like {@link instance}, but the error begins with "Invalid config" or "Invalid devices", as in Incus for an edit. @throws Fault */
   change(type: InstanceType, given: Layers, project: string, known: Known): void {
     withErrorPrefix('Invalid config', () => checkConfig(type, given, known));
+    this.requireStatesKnown(type, given, known);
     this.store.readNow((view) => requireReplicationKnown(view, known.config, given.own.config));
     withErrorPrefix('Invalid devices', () => this.devices(type, given, project, known));
   }
@@ -190,6 +186,13 @@ export class ConfigChecks {
     };
   }
 
+  /** Release 0.4.0 has these settings only for VMs. */
+  private requireStatesKnown(type: InstanceType, { expanded }: Layers, { config: stored = {} }: Known): void {
+    const changed = changedValues(expanded.config, stored);
+    const isAsked = isTrue(changed['migration.stateful']) || ['live-migrate', 'stateful-stop'].includes(changed['cluster.evacuate'] ?? '');
+    if (type === 'container' && isAsked) this.peers.gate.require('containerStates', 'let a container keep its memory');
+  }
+
   private requireOvnBusKnown(project: string, devices: DevicesMap, existing: DevicesMap): void {
     for (const [name, { network, 'io.bus': bus }] of Object.entries(devices)) {
       if (bus === undefined || !network || (existing[name]?.['io.bus'] === bus && existing[name]['network'] === network)) continue;
@@ -218,22 +221,16 @@ function checkConfig(type: InstanceType, given: Layers, { config: stored = {}, i
   validateInstanceConfig(type, given.expanded.config, { isExpanded: true, stored });
   const networkError = sharedNetworkError(keysOfType(type, given.expanded.config), attachedNics(given.expanded.devices)[0]?.[0]);
   if (networkError !== undefined) throw invalid(networkError);
-  refuseUnsupported(keysOfType(type, changedValues(given.expanded.config, stored)), type);
+  refuseUnsupported(keysOfType(type, changedValues(given.expanded.config, stored)));
   if (isArriving === true) return;
   requireUsableMemory(type, keysOfType(type, given.expanded.config), stored);
   const routeError = routeKeysError(given.own.config, stored, 'instance');
   if (routeError !== undefined) throw invalid(routeError, ROUTE_HELP);
 }
 
-/** @param type Undefined for a profile. */
-function refuseUnsupported(config: ConfigMap, type?: InstanceType): void {
-  const unsupported = [...UNSUPPORTED_KEYS, ...(type === 'container' ? UNSUPPORTED_KEYS_OF_CONTAINERS : [])];
-  for (const [key, value] of Object.entries(config)) {
-    if (!HARMLESS.has(value) && unsupported.some((pattern) => pattern.test(key)))
-      throw notImplemented(`configuration key "${key}"${needs(key)}`);
-    if (type === 'container' && UNSUPPORTED_VALUES_OF_CONTAINERS[key]?.includes(value) === true)
-      throw notImplemented(`configuration key "${key}" with value "${value}"`);
-  }
+function refuseUnsupported(config: ConfigMap): void {
+  for (const [key, value] of Object.entries(config))
+    if (!HARMLESS.has(value) && !isSupportedKey(key)) throw notImplemented(`configuration key "${key}"${needs(key)}`);
 }
 
 function needs(key: string): string {

@@ -1,6 +1,6 @@
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue } from '@incus/api/values/go-text.js';
-import { Fault, notImplemented } from '@incus/base/fault.js';
+import { Fault } from '@incus/base/fault.js';
 import type { InstanceType } from '@incus/drivers/instance/spec/instance-spec.js';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 
@@ -12,12 +12,10 @@ export interface Destination {
 
 /**
  * Whether the saved state of such a snapshot can be restored. Restricted projects refuse it, because saved state sets the size of the VM
- * regardless of limits.
- * @throws Fault `not-implemented` for the saved state of a container
+ * regardless of limits. That of a container never can: it is input to a program that runs as root.
  */
 export function staysStateful({ stateful }: { readonly stateful: boolean }, { type, projectConfig }: Destination): boolean {
-  if (stateful && INSTANCE_TYPES[type].sharesKernel) throw notImplemented('stateful snapshots (CRIU)');
-  return stateful && !isTrue(projectConfig['restricted']);
+  return stateful && !INSTANCE_TYPES[type].sharesKernel && !isTrue(projectConfig['restricted']);
 }
 
 /** The same rule for a live migration from a different server. @throws Fault `forbidden` */

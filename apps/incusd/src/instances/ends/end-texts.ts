@@ -18,6 +18,8 @@ const hostOf = ({ location }: EndFacts): string => (location === '' ? 'The serve
 const shortageOf = ({ memory_limit: limit }: EndFacts): string =>
   limit === undefined ? 'the host ran out of memory' : `it reached its memory limit of ${limit}`;
 
+const moreOf = ({ detail }: EndFacts): string => (detail === undefined ? '' : `. ${detail}`);
+
 const TEXTS: Readonly<Record<EndReason, (end: EndFacts) => Texts>> = {
   requested: (end) => ['Requested', `${verbOf(end)} by ${end.by ?? 'the server'}`],
   exited: ({ exit_status: status = 0 }) => [
@@ -36,9 +38,9 @@ const TEXTS: Readonly<Record<EndReason, (end: EndFacts) => Texts>> = {
   discarded: () => ['Discarded', 'Deleted because its creation failed'],
   update: (end) => ['Update', `${verbOf(end)} for an update`],
   restore: (end) => ['Restore', `${verbOf(end)} for the restore of a snapshot`],
-  move: (end) => ['Move', `${verbOf(end)} for a move`],
+  move: (end) => ['Move', `${verbOf(end)} for a move${moreOf(end)}`],
   'shared-network': () => ['Shared network', 'Restarted with the instance whose network it shares'],
-  evacuation: (end) => ['Evacuation', `${hostOf(end)} was evacuated`],
+  evacuation: (end) => ['Evacuation', `${hostOf(end)} was evacuated${moreOf(end)}`],
   fence: (end) => ['Fenced', `${hostOf(end)} lost its cluster or its storage, and killed it so that it cannot run twice`],
   failover: (end) => ['Failover', `${hostOf(end)} was lost, and a different member took the instance over`],
   'host-shutdown': (end) => ['Host shutdown', `${hostOf(end)} was shut down`],

@@ -1,21 +1,32 @@
+import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notImplemented } from '@incus/base/fault.js';
-import { isTrue } from '@incus/api/values/go-text.js';
+import { isTmpfsDisk } from '@incus/api/devices/devices.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { type InstanceRecord, setInstanceStateful } from '@incus/db/repositories/instances/instances.repository.js';
+import { ensureStateKey, findStateKey } from '@incus/db/repositories/instances/state-keys.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { canKeepState, type StateKeeping } from '@incus/drivers/instance/capabilities/state-keeping.js';
 import { isPresent } from '@incus/drivers/host/files/if-present.js';
 import { rm } from '@incus/drivers/host/lanes/files.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
+import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
+import { keepsMemory } from '../core/keeps-memory.js';
+import { attachedDisks, attachedVolumes } from '../devices/disk/disk-selectors.js';
 import { runningSpec } from '../spec/running-spec.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
-/** In the instance's volume, as in Incus. */
+/** In the instance's volume, as in Incus. That of a container is a directory. */
 const fileOf = ({ volumePath }: InstanceSpec): string => join(volumePath, 'state');
+const removeState = (spec: InstanceSpec): Promise<void> => rm(fileOf(spec), { recursive: true, force: true });
+
+/** Spares most containers a look into their volume. */
+const mayHaveState = (instance: InstanceRecord): boolean => instance.type !== 'container' || instance.stateful || keepsMemory(instance);
 
 /**
  * The saved state of a stateful stop: the guest's memory and device state.
@@ -29,6 +40,8 @@ export class SavedMemory {
     @StoreOf private readonly store: Store,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @InstanceVolumes private readonly volumes: InstanceVolumes,
+    @PeersOf private readonly peers: Peers,
   ) {}
 
   /** @throws Fault if the instance does not support a stateful stop or start */
@@ -46,7 +59,21 @@ export class SavedMemory {
   keeper({ type }: Pick<InstanceRecord, 'type'>, feature: string): InstanceDriver & StateKeeping {
     const driver = this.runtime.driver(type);
     if (!canKeepState(driver)) throw notImplemented(feature);
+    if (type === 'container') this.peers.gate.require('containerStates', 'let a container keep its memory');
     return driver;
+  }
+
+  /** @throws Fault if the instance cannot have a stateful snapshot */
+  requireForSnapshot(instance: InstanceRecord): void {
+    this.keeper(instance, 'stateful snapshots of containers');
+    const [name] =
+      attachedDisks(instance.expandedDevices).find(
+        ([, disk]) => disk['path'] !== '/' && !isTmpfsDisk(disk) && !isTrue(disk['readonly']) && !isTrue(disk['dependent']),
+      ) ?? [];
+    if (instance.type === 'container' && name !== undefined)
+      throw invalid(
+        `A stateful snapshot would not have the files of disk ${quote(name)}, and the restored processes could damage them. Make the disk dependent or read-only`,
+      );
   }
 
   /**
@@ -56,11 +83,11 @@ export class SavedMemory {
   async copy(instance: InstanceRecord, signal: AbortSignal, copyDisks: () => Promise<void>): Promise<void> {
     const driver = this.keeper(instance, 'stateful snapshots of containers');
     await this.runtime.requireNoReader(instance.id);
-    const spec = await runningSpec(this.runtime, this.specs, instance);
+    const spec = await this.withKey(await runningSpec(this.runtime, this.specs, instance));
     try {
       await driver.copyState(spec, fileOf(spec), signal, copyDisks);
     } finally {
-      await rm(fileOf(spec), { force: true });
+      await removeState(spec);
     }
   }
 
@@ -68,8 +95,12 @@ export class SavedMemory {
   async stop(instance: InstanceRecord, signal: AbortSignal): Promise<void> {
     const driver = this.require(instance, 'stop');
     await this.runtime.requireNoReader(instance.id, 'stop');
-    const spec = await runningSpec(this.runtime, this.specs, instance);
-    await driver.saveState(spec, fileOf(spec), signal, () => this.record(instance, true));
+    const spec = await this.withKey(await runningSpec(this.runtime, this.specs, instance));
+    await driver.saveState(spec, fileOf(spec), signal, async () => {
+      // After a power cut, the memory must not meet files that lack its last writes.
+      if (instance.type === 'container') await this.volumes.writeBack(this.specs.volumeOf(instance), attachedVolumes(instance));
+      await this.record(instance, true);
+    });
   }
 
   /** Checks the file too: a transaction that timed out may have been committed after the file was removed. */
@@ -81,9 +112,10 @@ export class SavedMemory {
     const driver = this.require(instance, 'start');
     if (!instance.stateful) throw invalid('Instance has no existing state to restore');
     if (!(await this.has(instance))) throw invalid('The saved state of the instance is missing: start it with --stateless');
+    const keyed = await this.withKey(spec);
     await this.record(instance, false);
     try {
-      return await driver.startFromState(spec, fileOf(spec), signal);
+      return await driver.startFromState(keyed, fileOf(spec), signal);
     } catch (error) {
       // Without the file the instance has run, and may have changed its disks.
       if (await isPresent(fileOf(spec))) await this.record(instance, true);
@@ -95,23 +127,30 @@ export class SavedMemory {
   async removeLeftover(instance: InstanceRecord): Promise<void> {
     const driver = this.runtime.driver(instance.type);
     const isKept = instance.stateful && !this.runtime.isRunning(instance.id);
-    if (isKept || !canKeepState(driver)) return;
+    if (isKept || !canKeepState(driver) || !mayHaveState(instance)) return;
     const spec = this.specs.known(instance);
     if (await isPresent(fileOf(spec))) {
-      if (this.runtime.isFrozen(instance.id)) {
+      if (instance.type !== 'container' && this.runtime.isFrozen(instance.id)) {
         await driver.unfreeze(spec);
         this.runtime.setFrozen(instance.id, false);
       }
-      await rm(fileOf(spec), { force: true });
+      await removeState(spec);
     }
     if (instance.stateful) await this.record(instance, false);
   }
 
   /** Before a stateless start. The file may also have come from a restored snapshot. */
   async drop(instance: InstanceRecord, spec: InstanceSpec): Promise<void> {
-    if (!canKeepState(this.runtime.driver(instance.type))) return;
+    if (!canKeepState(this.runtime.driver(instance.type)) || !mayHaveState(instance)) return;
     if (instance.stateful) await this.record(instance, false);
-    await rm(fileOf(spec), { force: true });
+    await removeState(spec);
+  }
+
+  private async withKey(spec: InstanceSpec): Promise<InstanceSpec> {
+    if (spec.type !== 'container') return spec;
+    const fresh = randomBytes(32).toString('hex');
+    const key = this.store.readNow(findStateKey) ?? (await this.store.transaction(async (tx) => ensureStateKey(tx, fresh)));
+    return { ...spec, stateKey: Buffer.from(key, 'hex') };
   }
 
   private record({ id }: InstanceRecord, isKept: boolean): Promise<void> {

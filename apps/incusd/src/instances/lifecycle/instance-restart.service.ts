@@ -2,6 +2,8 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../core/access/caller.js';
 import { OperationsService } from '../../core/operations/operations.service.js';
+import { Log } from '../../core/log.js';
+import { resumeOrBoot } from './resume-or-boot.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { refuseProtectedStart } from '../core/security-keys.js';
 import { InstanceStartService } from './instance-start.service.js';
@@ -20,6 +22,7 @@ export class InstanceRestartService {
     @Inject(InstanceStartService) private readonly starts: InstanceStartService,
     @Inject(InstanceStopService) private readonly stops: InstanceStopService,
     @Inject(OperationsService) private readonly operations: OperationsService,
+    @Log private readonly log: Log,
   ) {}
 
   /** Ends the guest, if it runs, and starts it. `how.signal` applies only to the stop. */
@@ -36,6 +39,8 @@ export class InstanceRestartService {
 
   /** Starts an instance that was stopped for work that has failed. @param signal That of the work; ignored if it has aborted. */
   startAfterFailure(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void> {
-    return this.starts.start(caller, instance, signal.aborted ? this.operations.untilDrained() : signal);
+    const start = (isStateful: boolean): Promise<void> =>
+      this.starts.start(caller, instance, signal.aborted ? this.operations.untilDrained() : signal, { isStateful });
+    return instance.stateful ? resumeOrBoot({ caller, log: this.log }, instance, start) : start(false);
   }
 }

@@ -69,6 +69,12 @@ export class InstanceStopService {
     await this.records.release(instance, { ...cause, isRestart: true });
   }
 
+  /** As {@link interrupt}, and saves the guest's state. On failure the guest keeps running. */
+  async interruptWithMemory(instance: InstanceRecord, signal: AbortSignal, cause: EndCause): Promise<void> {
+    await this.save(instance, signal);
+    await this.records.release(instance, cause);
+  }
+
   /** As {@link interrupt}. The guest is killed unless it shuts down within `graceMs`. */
   async interruptWithin(instance: InstanceRecord, graceMs: number, cause: EndCause): Promise<void> {
     await this.whileStopping(instance, () => this.endWithin(instance, graceMs));

@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { isTrue } from '@incus/api/values/go-text.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
+import { messageOf } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../core/access/caller.js';
 import { Log } from '../../core/log.js';
@@ -9,6 +10,7 @@ import { InstancePowerService } from './instance-power.service.js';
 import { InstanceStopService, KILL } from './instance-stop.service.js';
 import { hostShutdownMs, STOP_TIMEOUT_MS } from './power-actions.js';
 import { PowerQueue } from './power-queue.js';
+import { resumeOrBoot } from './resume-or-boot.js';
 import { type StopRecord, StopRecords } from './stop-records.js';
 
 /** Stops instances for a host shutdown, an evacuation or a lost lease, and starts them again. Their last power state stays RUNNING. */
@@ -56,8 +58,17 @@ export class MaintenancePower {
     });
   }
 
-  /** As {@link stopToMove}, with a stateful stop. On failure the instance keeps running. */
+  /** As {@link stopToMove}, with a stateful stop. On failure a VM keeps running, and a container shuts down. */
   async saveToEvacuate(caller: Caller | undefined, given: InstanceRecord, signal: AbortSignal): Promise<void> {
+    await this.save(caller, given, signal).catch((error: unknown) => {
+      if (given.type !== 'container' || signal.aborted) throw error;
+      caller?.warn?.(`Instance ${quote(given.name)} shuts down. ${messageOf(error)}`);
+      this.log.warn({ err: error, instance: given.name }, 'could not save the state of an instance; shutting it down');
+      return this.stopToMove(caller, given, hostShutdownMs(given));
+    });
+  }
+
+  private async save(caller: Caller | undefined, given: InstanceRecord, signal: AbortSignal): Promise<void> {
     await this.runtime.exclusive(given.id, 'stop', async () => {
       const instance = await this.queue.current(given);
       if (!this.runtime.isRunning(instance.id)) return;
@@ -66,10 +77,11 @@ export class MaintenancePower {
     });
   }
 
-  /** An instance with a saved state resumes from it. Safe to repeat. */
-  async startAgain(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void> {
+  /** An instance with a saved state resumes from it. Safe to repeat. @param needsMemory If that fails, it stays stopped. */
+  async startAgain(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal, needsMemory = false): Promise<void> {
     const stateful = (await this.memory.has(instance)) && isTrue(instance.expandedConfig['migration.stateful']);
-    return this.power.ensureRunning(caller, instance, signal, stateful);
+    const start = (isStateful: boolean): Promise<void> => this.power.ensureRunning(caller, instance, signal, isStateful);
+    return stateful && !needsMemory ? resumeOrBoot({ caller, log: this.log }, instance, start) : start(stateful);
   }
 
   private async endWithin(instance: InstanceRecord, graceMs: number): Promise<void> {

@@ -3,6 +3,7 @@ import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
 import { InstanceStatePutSchema } from '@incus/api/instances/instance-state.schema.js';
 import type { ChangeEffect, ChangePlan } from '@incus/api/server/change-plan.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { cannotSave } from '@incus/drivers/instance/capabilities/process-saving.js';
 import type { Caller } from '../../core/access/caller.js';
 import { ChangeRunner } from '../../core/changes/change-runner.js';
 import { effect } from '../../core/changes/participant.js';
@@ -10,6 +11,7 @@ import { type Reply, sync } from '../../core/http/reply.js';
 import { CallerOf, Json, PathName } from '../../core/http/request.js';
 import { refuseProtectedStart } from '../core/security-keys.js';
 import { InstancesService } from '../listing/instances.service.js';
+import { MemoryObstacles } from '../placement/memory-obstacles.js';
 import { actionOf } from './power-actions.js';
 import { PowerOperations } from './power-operations.service.js';
 
@@ -20,6 +22,7 @@ export class PowerPlanController {
     @Inject(InstancesService) private readonly instances: InstancesService,
     @Inject(PowerOperations) private readonly power: PowerOperations,
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
+    @Inject(MemoryObstacles) private readonly obstacles: MemoryObstacles,
   ) {}
 
   @Post(':name/state/x-plan')
@@ -30,6 +33,9 @@ export class PowerPlanController {
   ): Promise<Reply> {
     const instance = await this.instances.record(caller, name);
     this.power.check(instance, put);
+    const isSaved = put.stateful && actionOf(put) === 'stop' && instance.type === 'container';
+    const obstacle = isSaved ? await this.obstacles.of(instance) : undefined;
+    if (obstacle !== undefined) throw cannotSave(obstacle);
     const plan: ChangePlan = { effects: this.effects(caller, instance, put) };
     return sync(plan);
   }

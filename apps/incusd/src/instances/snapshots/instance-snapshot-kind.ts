@@ -99,7 +99,7 @@ export class InstanceSnapshotKind implements SnapshotKind<InstanceRecord> {
     if (!isTrue(instance.expandedConfig['migration.stateful'])) {
       throw new Fault('invalid', 'Stateful snapshots require that the instance has migration.stateful be set to true');
     }
-    this.memory.keeper(instance, 'stateful snapshots of containers');
+    this.memory.requireForSnapshot(instance);
     if (!this.runtime.isRunning(instance.id))
       throw new Fault('invalid', 'The instance does not run. Start it, or take a stateless snapshot');
   }

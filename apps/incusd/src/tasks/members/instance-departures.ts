@@ -6,7 +6,7 @@ import { clearOrigin, instancesAwayFrom } from '@incus/db/repositories/cluster/e
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import { instanceBackups } from '@incus/db/repositories/storage/exports.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
-import type { InstancePlan } from '@incus/scheduler/evacuation.js';
+import { type InstancePlan, memoryLoss } from '@incus/scheduler/evacuation.js';
 import { isOfRun } from '@incus/api/instances/lifetime.js';
 import { EvacuationService } from '../../cluster/evacuation/evacuation.service.js';
 import { MovableInstances } from '../../cluster/evacuation/movable-instances.js';
@@ -20,7 +20,9 @@ import type { Retirement } from './retirement.js';
 function lineOf({ instance, steps }: InstancePlan): string[] {
   const move = steps.find((step) => step.kind === 'move');
   if (move === undefined) return [];
-  const manner = move.isLive === true ? ' while it runs' : instance.isRunning ? ', with a short restart' : '';
+  const loss = memoryLoss(instance, move.to);
+  const stop = loss === undefined ? ', with a short pause' : `, with a short restart${instance.keepsMemory === true ? `: ${loss}` : ''}`;
+  const manner = move.isLive === true ? ' while it runs' : instance.isRunning ? stop : '';
   return [`Move instance ${shown(instance)} to member ${quote(move.to)}${manner}`];
 }
 

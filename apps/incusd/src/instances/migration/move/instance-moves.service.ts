@@ -45,11 +45,12 @@ export class InstanceMoves implements InstanceMover {
     caller: Caller | undefined,
     instance: InstanceRecord,
     target: NodeRecord,
-    { isLive, isRefresh = false, signal }: Parameters<InstanceMover['moveAway']>[3],
+    { isLive, isRefresh = false, memory, signal }: Parameters<InstanceMover['moveAway']>[3],
   ): Promise<void> {
     return this.move(caller, instance, target.name, {
       signal,
       isRefresh,
+      memory,
       isScheduled: true,
       whileRunning: isLive ? 'live' : isRefresh ? 'restart' : 'refuse',
     });
@@ -82,7 +83,7 @@ export class InstanceMoves implements InstanceMover {
       const wasRunning = this.runtime.isRunning(instance.id) && options.whileRunning !== 'live';
       if (wasRunning) {
         await this.planner.validate(instance, target, options);
-        await this.restarts.stop(instance);
+        await this.restarts.stop(caller, instance, target, options);
       }
       try {
         await this.runtime.recover(instance.id);

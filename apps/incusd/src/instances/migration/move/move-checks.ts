@@ -12,6 +12,7 @@ import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.
 import { StoreOf } from '../../../core/store.port.js';
 import { ForeignObjects } from '../../../storage/core/foreign-objects.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
+import { keepsMemory } from '../../core/keeps-memory.js';
 import { refuseProtectedStart } from '../../core/security-keys.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { LiveMoves } from '../live/live-moves.service.js';
@@ -51,7 +52,9 @@ export class MoveChecks {
     if (!post.live) return;
     if ([post.Config, post.Devices, post.Profiles].some((changes) => Object.keys(changes ?? {}).length > 0))
       throw invalid('Instance must be stopped to be changed while it moves', coded('instance-running'));
-    this.live.check(instance, { isHere: target === '' });
+    if (instance.type !== 'container') return this.live.check(instance, { isHere: target === '' });
+    if (!keepsMemory(instance))
+      throw invalid('Live migration requires migration.stateful to be set to true. Use --stateless to stop, move and start the instance');
   }
 
   /** @throws Fault if the instance cannot move to this member now */

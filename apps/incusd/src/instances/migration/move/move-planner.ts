@@ -8,6 +8,7 @@ import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.
 import { StoreOf } from '../../../core/store.port.js';
 import { ConfigChecks } from '../../admission/config-checks.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
+import type { MemoryWish } from '../../core/keeps-memory.js';
 import { ClusterCpus } from '../../placement/cluster-cpus.service.js';
 import { type Changes, planRelocation, type Relocation } from '../../placement/relocation-plan.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
@@ -20,6 +21,8 @@ import { warnOfLiftedEgress } from '../../core/lifted-egress.js';
 export interface MoveOptions extends Changes {
   /** What happens to a running instance: it is refused (the default); stopped, moved and started again; or migrated live. */
   readonly whileRunning?: 'refuse' | 'restart' | 'live';
+  /** For `restart`: a container with `migration.stateful` is stopped with its memory, and resumes from it. */
+  readonly memory?: MemoryWish | undefined;
   /** The volumes are sent before a running instance is stopped, and then only their last changes. */
   readonly isRefresh?: boolean;
   readonly signal?: AbortSignal;

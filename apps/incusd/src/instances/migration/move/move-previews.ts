@@ -38,12 +38,13 @@ export class MovePreviews {
     const instance = await this.checks.checkLocked(id, target, options);
     const { to, dependents, after } = await this.planner.validate(instance, target, { ...options, withVolumes: carried !== undefined });
     this.store.readNow((view) => demandDependentMoves(view, caller, dependents));
-    const isRestarted = this.runtime.isRunning(id) && options.whileRunning !== 'live';
+    const isRestarted = this.runtime.isRunning(id) && options.whileRunning !== 'live' && options.memory === undefined;
     if (carried === undefined) requireMovableDependents(instance, target.id === instance.nodeId && !this.runtime.isRunning(id));
     const onMember = target.id === instance.nodeId ? '' : ` on member "${target.name}"`;
     const lifetime = lifetimeOf(this.store.readNow((view) => this.deadlines.afterMove(view, instance, to.project)));
     const isLifted = this.store.readNow((view) => liftsEgress(view, instance, after));
     return withRestart(instance, isRestarted, [
+      ...(options.memory === undefined ? [] : [effect('pause', 'instance', instance.name, 'until its memory has moved too')]),
       effect('move', 'instance', instance.name, `to "${to.name}" in project "${to.project}" and pool "${to.pool}"${onMember}`),
       ...(carried ?? []).map((volume) => effect('move', 'volume', shownVolume(volume), 'with its snapshots')),
       ...dependents.map((one) => effect('move', 'volume', shownVolume(one.from), `to ${shownVolume(one.to)}, with its snapshots`)),

@@ -20,6 +20,9 @@ import { progressOn } from '../../../storage/migration/transfer-progress.js';
 import { MoveChecks } from './move-checks.js';
 import { resourcesOf } from '../../core/instance-resources.js';
 import type { MoveOptions } from './move-planner.js';
+import { keepsMemory } from '../../core/keeps-memory.js';
+import { isMeantToRun } from '../../core/meant-to-run.js';
+import { MoveMemory } from './move-memory.js';
 import { MovePreviews } from './move-previews.js';
 
 /** Checks a request to move an instance, and begins the operation of a move to a different pool, project or member. */
@@ -33,6 +36,7 @@ export class MoveRequests {
     @Inject(OperationsService) private readonly operations: OperationsService,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(MovePreviews) private readonly previews: MovePreviews,
+    @Inject(MoveMemory) private readonly memory: MoveMemory,
   ) {}
 
   /** Also applies to a migration to a different server. @param newName Empty if the name stays. */
@@ -81,8 +85,10 @@ export class MoveRequests {
     if (node?.state === 'evacuated' || node?.state === 'evacuating')
       throw new Fault('forbidden', 'Cluster member is evacuated', coded('member-evacuated'));
     // For a stateless move to another member, a running instance is stopped and started again.
-    const whileRunning = post.live ? 'live' : target === '' ? 'refuse' : 'restart';
+    const withMemory = post.live && node !== undefined && keepsMemory(instance) && isMeantToRun(instance);
+    const whileRunning = post.live && !withMemory ? 'live' : target === '' ? 'refuse' : 'restart';
     if (node !== undefined) this.checks.checkTarget(instance, node, { whileRunning });
+    if (withMemory) await this.memory.require(instance, node);
     const changes: Changes = {
       name: newName === '' ? undefined : newName,
       project: post.project === '' ? undefined : post.project,
@@ -93,7 +99,9 @@ export class MoveRequests {
       instanceOnly: post.instance_only,
       group: group === '' ? undefined : group,
     };
-    return { member: node?.name ?? this.thisMember.name, options: { ...changes, whileRunning, isRefresh: post.refresh === true } };
+    // The disks go ahead, so that the pause has only their last changes.
+    const how = withMemory ? ({ memory: 'required', isRefresh: !post.instance_only } as const) : { isRefresh: post.refresh === true };
+    return { member: node?.name ?? this.thisMember.name, options: { ...changes, whileRunning, ...how } };
   }
 
   private checkName(project: string, newName: string): void {

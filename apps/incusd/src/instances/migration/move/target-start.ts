@@ -73,7 +73,8 @@ export class TargetStart {
   private async startThere(caller: Caller | undefined, id: number, target: NodeRecord): Promise<void> {
     const instance = await this.store.read((view) => findInstanceById(view, id));
     if (instance === undefined) throw notFound('Instance not found', coded('no-instance'));
-    await this.askFor(target, { method: 'PUT', path: pathOf(instance, '/state'), body: PLAIN_START }, caller).catch((error: unknown) => {
+    const body = { ...PLAIN_START, stateful: instance.stateful };
+    await this.askFor(target, { method: 'PUT', path: pathOf(instance, '/state'), body }, caller).catch((error: unknown) => {
       throw faultFrom(`The instance does not start on cluster member "${target.name}"`, error);
     });
   }

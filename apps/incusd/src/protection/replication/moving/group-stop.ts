@@ -50,7 +50,7 @@ export class GroupStop {
     let conclusion: Promise<boolean> | undefined;
     const conclude = (): Promise<boolean> => (conclusion ??= this.conclude(opened));
     try {
-      for (const id of ids.toReversed()) opened.unshift(await this.open(id, target, options, onStop));
+      for (const id of ids.toReversed()) opened.unshift(await this.open(caller, id, target, options, onStop));
       const stoppedMs = clock.nowMs();
       const sent: SentMove[] = [];
       for (const planned of opened) sent.push({ opened: planned, mark: await updates.get(planned.instance.id)?.() });
@@ -73,11 +73,17 @@ export class GroupStop {
     }
   }
 
-  private open(id: number, target: NodeRecord, options: MoveOptions, onStop: (instance: InstanceRecord) => void): Promise<PlannedMove> {
+  private open(
+    caller: Caller | undefined,
+    id: number,
+    target: NodeRecord,
+    options: MoveOptions,
+    onStop: (instance: InstanceRecord) => void,
+  ): Promise<PlannedMove> {
     return this.runtime.exclusive(id, 'move', async () => {
       const instance = await this.checks.checkLocked(id, target, options);
       onStop(instance);
-      if (this.runtime.isRunning(id)) await this.restarts.stop(instance);
+      if (this.runtime.isRunning(id)) await this.restarts.stop(caller, instance, target, options);
       await this.runtime.recover(id);
       const planned = await this.handover.plan(id, target, options);
       await this.handover.open(planned);

@@ -43,7 +43,7 @@ export class ShortStop {
       this.runtime.exclusive(id, 'move', async () => {
         const instance = await this.checks.checkLocked(id, target, options);
         attempt.wasRunning = this.runtime.isRunning(id);
-        if (attempt.wasRunning) await this.restarts.stop(instance);
+        if (attempt.wasRunning) await this.restarts.stop(caller, instance, target, options);
         await this.runtime.recover(id);
         const planned = await this.handover.plan(id, target, options);
         attempt.openedMs = clock.nowMs();
