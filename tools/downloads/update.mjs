@@ -29,6 +29,8 @@ const WANTED = {
   // The bytecode format and the C interface differ between releases.
   quickjs: () => ({ 'linux-x64': conda('quickjs==2025.09.13').slice(0, 1) }),
   'debian-trixie': () => ({ arm64: debian(['trixie'], 'arm64', ['restic']) }),
+  // Only CRIU itself: the mirrors replace the libraries of Debian's next release every few days.
+  'debian-forky': () => ({ amd64: debian(['forky'], 'amd64', ['criu']) }),
   // For the single executables of the client.
   'node-executable': () => nodeExecutables(24),
   postject: () => ({ any: npm('postject@1.0.0-alpha.6') }),
