@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { keyOf } from '../../tools/downloads/cache.mjs';
 import { runtimeVersion } from '../../tools/package/runtime.mjs';
-import { builtPackages } from '../fixtures/debian-packages.mjs';
+import { builtPackages, builtPackagesWithCriu } from '../fixtures/debian-packages.mjs';
 import { cached } from '../fixtures/images/debian-disk.mjs';
 import { cache } from '../fixtures/images/debian-tree.mjs';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
@@ -75,7 +75,7 @@ async function bootedState(): Promise<string> {
 
 async function initializedState(): Promise<string> {
   const booted = await bootedState();
-  const packages = builtPackages();
+  const packages = builtPackagesWithCriu();
   const files = [...packages, join(ROOT, 'tools/busybox-image.mjs')];
   const key = keyOf([booted, IMPORT_IMAGES, ...files.map((path) => readFileSync(path))]);
   return savedState(`initialized-${keyOf([ROOT])}`, key, booted, async (server) => {

@@ -1,7 +1,7 @@
 import { appendFileSync, rmSync, symlinkSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import type { CommandResult } from '../fixtures/daemon.js';
-import { builtPackages } from '../fixtures/debian-packages.mjs';
+import { builtPackagesWithCriu } from '../fixtures/debian-packages.mjs';
 import { until } from '../fixtures/until.js';
 import { execute, outputOf, quote } from './command.js';
 import type { Emulator } from './emulator.js';
@@ -71,7 +71,7 @@ export class Server {
   }
 
   /** Installs our packages, and `lxc` with them. apt would take much longer, and test/installed covers it. @returns The output of dpkg. */
-  async install(packages: readonly string[] = builtPackages()): Promise<string> {
+  async install(packages: readonly string[] = builtPackagesWithCriu()): Promise<string> {
     const node = await this.ok(`dpkg-query -W ${NODE_PACKAGE} | tr '\\t' _`);
     const missing = packages.filter((path) => !basename(path).startsWith(`${node}_`));
     const files = (await this.bring(...missing)).join(' ');

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { contentsOf } from '../build/contents.mjs';
+import { criuOrigins } from '../criu.mjs';
 import { CONDA_FORGE } from '../downloads/download.mjs';
 import { HOST, pinOf } from '../downloads/pins.mjs';
 import { root } from './place.mjs';
@@ -69,6 +70,13 @@ export function staticLibc() {
   const distribution = /^ID="?(\w+)/m.exec(readFileSync('/etc/os-release', 'utf8'))?.[1] ?? 'debian';
   return component(`deb/${distribution}`, 'libc6', version, 'LGPL-2.1-or-later');
 }
+
+/** @returns {Component[]} The Debian packages of CRIU and its libraries. Their licences are in its copyright file. */
+export const criuComponents = () =>
+  criuOrigins().map(({ name, version, checksum }) => ({
+    ...component('deb/debian', name, version, name === 'criu' ? 'GPL-2.0-only' : undefined),
+    hashes: hashesOf(checksum),
+  }));
 
 /** restic, Go, and the modules that Go has listed in the program. @param {string} program */
 export function resticComponents(program) {

@@ -1,22 +1,23 @@
 /**
- * Debian packages of what `npm run build` made: `incus-ts` (daemon), `incus-ts-client` (command line) and `incus-ts-node`
- * (the pinned Node; `docs/decisions/0015-packages-bring-their-node.md`). The tree below /usr/lib/incus-ts has
- * the same shape as this repository, so that the same launchers work in both.
+ * Debian packages of what `npm run build` made: `incus-ts` (daemon), `incus-ts-client` (command line), `incus-ts-node`
+ * (the pinned Node; `docs/decisions/0015-packages-bring-their-node.md`) and the optional `incus-ts-criu`. The tree below
+ * /usr/lib/incus-ts has the same shape as this repository, so that the same launchers work in both.
  *
  * Packing one build twice gives the same bytes: times are those of the last commit, owners and modes are set.
  */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { makeClientCache } from '../build/client-cache.mjs';
 import { LAUNCHED, makeCodeCaches } from '../build/daemon-caches.mjs';
+import { CRIU, CRIU_COPYRIGHT, CRIU_DIRECTORY, fetchCriu } from '../criu.mjs';
 import { install, licencesOf } from '../downloads/install.mjs';
 import { findPin } from '../downloads/pins.mjs';
 import { fetchRestic, RESTIC, RESTIC_COPYRIGHT } from '../restic.mjs';
 import { VERSION } from '../version.mjs';
 import { addCodeCaches } from './code-caches.mjs';
-import { bundledComponents, component, pinnedComponents, resticComponents, staticLibc } from './components.mjs';
+import { bundledComponents, component, criuComponents, pinnedComponents, resticComponents, staticLibc } from './components.mjs';
 import { thirdParties } from './licences.mjs';
 import { root } from './place.mjs';
 import { RUNTIME, RUNTIME_MAJOR, runtimeFiles, runtimeVersion } from './runtime.mjs';
@@ -32,6 +33,7 @@ import { HOME, Stage } from './stage.mjs';
  * @property {() => string} [version] The default is the project's version.
  * @property {() => string} [copyright] The text of the licence. The default is the project's.
  * @property {(version: string) => string[]} [depends]
+ * @property {boolean} [isSelfContained] Its programs load no library of the host.
  * @property {Record<string, string>} [fields] More fields for the control file.
  * @property {readonly string[]} [scripts] Maintainer scripts in deploy/debian.
  * @property {readonly string[]} [conffiles]
@@ -93,6 +95,7 @@ export const DAEMON_DEPENDENCIES = [
 
 /** Its name must not match `incus-ts*`, by which the manual installs a server. */
 export const WITNESS_PACKAGE = 'incus-witness';
+export const CRIU_PACKAGE = 'incus-ts-criu';
 /** Only instances and networks need these, so a witness can do without. */
 const OF_SERVERS = /^(lxc|uidmap|dnsmasq-base|nftables)\b/;
 
@@ -144,7 +147,7 @@ const PACKAGES = {
     ],
     fields: {
       Recommends: 'lxcfs, btrfs-progs, openssh-client, skopeo, smartmontools, umoci, wireguard-tools, wireguard-go',
-      Suggests: 'qemu-system-x86, qemu-utils, ovmf, genisoimage, swtpm, haproxy (>= 2.4), lego, swtpm-tools, incus-agent',
+      Suggests: `qemu-system-x86, qemu-utils, ovmf, genisoimage, swtpm, haproxy (>= 2.4), lego, swtpm-tools, incus-agent, ${CRIU_PACKAGE}`,
       Conflicts: 'incus, incus-base',
       // The others have a command "lxd-to-incus", too.
       Replaces: 'incus-base, incus-extra, incus-tools',
@@ -197,6 +200,21 @@ const PACKAGES = {
     scripts: ['preinst', 'postinst', 'prerm', 'postrm'],
     conffiles: ['/etc/logrotate.d/incus-ts', '/etc/dnsmasq.d-available/incus-ts'],
   },
+  [CRIU_PACKAGE]: {
+    summary: 'CRIU for Incus in TypeScript',
+    details: 'A newer CRIU than that of Debian 12 and 13, with its libraries. Only the daemon uses it.',
+    copyright: () => readFileSync(CRIU_COPYRIGHT, 'utf8'),
+    isSelfContained: true,
+    fill(stage) {
+      if (!fetchCriu(console.error)) throw new Error(`Could not download CRIU, which the package ${CRIU_PACKAGE} contains`);
+      stage.add(CRIU, `${HOME}/criu/criu`, 0o755);
+      for (const name of readdirSync(join(CRIU_DIRECTORY, 'lib'))) {
+        const file = join(CRIU_DIRECTORY, 'lib', name);
+        stage.add(file, `${HOME}/criu/lib/${name}`, statSync(file).mode & 0o100 ? 0o755 : 0o644);
+      }
+      stage.components.push(...criuComponents());
+    },
+  },
   [WITNESS_PACKAGE]: {
     summary: 'Incus in TypeScript: install the daemon as a cluster witness',
     details: 'An empty package. With it, incus-ts is installed without LXC and the network tools, which a witness does not need.',
@@ -236,7 +254,7 @@ export async function packDebian(name, out, ourVersion = commitVersion()) {
   stage.write(recipe.copyright?.() ?? readFileSync(join(root, 'LICENSE')), `usr/share/doc/${name}/copyright`);
   const control = stage.control({
     ...{ Package: name, Version: version, Architecture: architecture, Maintainer: MAINTAINER, Section: 'admin', Priority: 'optional' },
-    Depends: [...(recipe.depends?.(version) ?? []), ...stage.libraries()].join(', '),
+    Depends: [...(recipe.depends?.(version) ?? []), ...(recipe.isSelfContained === true ? [] : stage.libraries())].join(', '),
     ...recipe.fields,
     Description: `${recipe.summary}\n ${recipe.details}`,
   });

@@ -1,10 +1,11 @@
 /**
  * `npm run package [-- WHAT...] [--out FOLDER] [--version VERSION]`: builds what others install, into `dist/`, and prints the
  * paths. WHAT is `client-library` (npm) or a Debian package: `incus-ts` (daemon), `incus-witness`, `incus-ts-client` (command line),
- * `incus-ts-node`. All of these when nothing is named. Packs what the last `npm run build` made.
+ * `incus-ts-node`, `incus-ts-criu`. All of these when nothing is named. Packs what the last `npm run build` made.
  * Each package gets an SBOM beside it, and a line in SHA256SUMS.
  *
  * `incus-ts-client` is refused if the build could not download QuickJS, unless `--quickjs-optional` is given.
+ * `incus-ts-criu` is left out if CRIU cannot be downloaded, unless it is named.
  *
  * By name only:
  * - `client-branch` commits the library to the branch `client-library`, of this repository or of the one that `--repository`
@@ -15,12 +16,13 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { fetchCriu } from '../criu.mjs';
 import { findPin } from '../downloads/pins.mjs';
 import { hasProgram } from '../has-program.mjs';
 import { commitClientBranch } from './client-branch.mjs';
 import { packClientLibrary } from './client-library.mjs';
 import { packClientExecutables, packClientNpm } from './client-program.mjs';
-import { DEBIAN_PACKAGES, packDebian } from './debian.mjs';
+import { CRIU_PACKAGE, DEBIAN_PACKAGES, packDebian } from './debian.mjs';
 import { root } from './place.mjs';
 import { writeChecksums, writeSbom } from './sbom.mjs';
 
@@ -67,6 +69,12 @@ if (wanted.includes('incus-ts-client') && !values['quickjs-optional'] && !exists
     console.error('Run "npm run build" again with network access, or with QUICKJS=DIRECTORY. To pack without it, add --quickjs-optional');
     process.exit(1);
   }
+}
+if (wanted.includes(CRIU_PACKAGE) && !fetchCriu(console.error)) {
+  const isNamed = positionals.length > 0;
+  console.error(`package: could not fetch CRIU, so the optional package ${CRIU_PACKAGE} ${isNamed ? 'cannot be built' : 'is left out'}`);
+  if (isNamed) process.exit(1);
+  wanted.splice(wanted.indexOf(CRIU_PACKAGE), 1);
 }
 for (const name of wanted)
   for (const artifact of [(await all[name]?.()) ?? []].flat()) {
