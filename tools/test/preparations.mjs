@@ -33,6 +33,7 @@ export const PREPARATIONS = [
   { name: 'stock daemon 7.0', needs: ['stock programs'] },
   { name: 'backup servers', needs: ['test packages'] },
   { name: 'newer lego', needs: ['test packages'] },
+  { name: 'CRIU', needs: ['container packages'] },
   { name: 'stack servers', needs: ['test packages'] },
   { name: 'web servers', needs: ['test packages'] },
   { name: 'HAProxy 3', needs: ['test packages'] },

@@ -80,6 +80,9 @@ const STEPS = {
   'newer lego'() {
     return { unavailable: isDebian() && newerLego(cache, say) ? [] : ['the test of a newer lego (no package for this host)'] };
   },
+  CRIU() {
+    return { unavailable: make('tools/criu.mjs') ? [] : ['the tests with CRIU (no package for this host)'] };
+  },
   'stack servers'() {
     return {
       unavailable: isDebian() && stackServers(cache, say) ? [] : ['the stacks of PostgreSQL, Redis and nginx (no packages for this host)'],

@@ -87,6 +87,7 @@ const FOR_RELEASE = [
   'backup servers',
   'stock daemon 7.0',
   'newer lego',
+  'CRIU',
 ];
 
 /** @type {(...args: string[]) => string[]} */
@@ -312,7 +313,7 @@ export const SUITES = [
       ['test/real-host/'],
       [...PACKAGES, ...INSTANCES, ...NETWORKS, ...daemon('stacks/apply/ stacks/ monitoring/health/ ingress/proxy/'), 'test/confinement/'],
     ),
-    needs: [...BUILT, 'types', 'real host', 'packaged Node', 'packages for the real host'],
+    needs: [...BUILT, 'types', 'real host', 'packaged Node', 'CRIU', 'packages for the real host'],
     cores: 'one',
   },
 
