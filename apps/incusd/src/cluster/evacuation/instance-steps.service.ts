@@ -14,7 +14,7 @@ import { MaintenancePower } from '../../instances/lifecycle/maintenance-power.se
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { Log } from '../../core/log.js';
 import { isUnanswered } from '../../core/member/unanswered.js';
-import { keepsMemory, type MemoryWish } from '../../instances/core/keeps-memory.js';
+import { keepsMemory, type MemoryWish } from '../../core/keeps-memory.js';
 import type { MoveOptions } from '../../instances/migration/move/move-planner.js';
 import { StoreOf } from '../../core/store.port.js';
 

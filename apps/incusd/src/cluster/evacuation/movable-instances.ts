@@ -25,7 +25,7 @@ import type { Candidate, Wish } from '@incus/scheduler/placement.js';
 import { type Planning, steered, unsteered } from '@incus/scheduler/planner.js';
 import { layoutOf } from '../../instances/core/placement-rules.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
-import { keepsMemory } from '../../instances/core/keeps-memory.js';
+import { keepsMemory } from '../../core/keeps-memory.js';
 import { MemoryObstacles } from '../../instances/placement/memory-obstacles.js';
 import { ClusterCpus } from '../../instances/placement/cluster-cpus.service.js';
 import { hostShutdownMs } from '../../instances/lifecycle/power-actions.js';

@@ -13,7 +13,7 @@ import { isStartProtected } from '../../instances/core/security-keys.js';
 import { isUnlimited } from '../../core/access/authorizer.js';
 import { isMeantToRun } from '../../instances/core/meant-to-run.js';
 import { InstanceSteps } from './instance-steps.service.js';
-import { keepsMemory } from '../../instances/core/keeps-memory.js';
+import { keepsMemory } from '../../core/keeps-memory.js';
 import { StartOrder } from './start-order.js';
 import { askedOf } from './asked-step.js';
 

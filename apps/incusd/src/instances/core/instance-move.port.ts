@@ -2,7 +2,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Caller } from '../../core/access/caller.js';
 import { port } from '../../core/port.js';
-import type { MemoryWish } from './keeps-memory.js';
+import type { MemoryWish } from '../../core/keeps-memory.js';
 
 /** Moves instances to other members of the cluster. Call it on the member that has the instance. */
 export interface InstanceMover {

@@ -16,7 +16,7 @@ import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
-import { keepsMemory } from '../core/keeps-memory.js';
+import { keepsMemory } from '../../core/keeps-memory.js';
 import { attachedDisks, attachedVolumes } from '../devices/disk/disk-selectors.js';
 import { runningSpec } from '../spec/running-spec.js';
 import { SpecBuilder } from '../spec/spec-builder.js';

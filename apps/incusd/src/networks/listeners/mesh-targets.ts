@@ -1,6 +1,7 @@
 /** Where the targets of a mesh network's forwards and load balancers are, and whether they can serve. */
 import type { NetworkLoadBalancerState } from '@incus/api/networks/network-load-balancer.js';
 import { expandPorts } from '@incus/api/values/port-range.js';
+import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import { findBackend } from '@incus/db/repositories/networks/mesh-backends.repository.js';
 import { findPortWith, hasMeshes, type MeshPortRecord } from '@incus/db/repositories/networks/mesh.repository.js';
 import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
@@ -10,7 +11,9 @@ import type { View } from '@incus/db/store/store.js';
 import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
 import { parsePorts } from '@incus/drivers/network/addresses/port-ranges.js';
 import type { BackendStatus, MeshBalancer, MeshListeners } from '@incus/drivers/network/config/mesh-spec.js';
+import { targetsOf } from '@incus/drivers/network/firewall/forward-rules.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
+import { keepsMemory } from '../../core/keeps-memory.js';
 import type { Peers } from '../../core/member/peers.js';
 import { targetsByListener } from '../mesh/listener-targets.js';
 
@@ -50,11 +53,29 @@ export function routingOf(view: View, address: string): string {
   return JSON.stringify([listener.ports, balancer?.backends, places]);
 }
 
+/**
+ * The forwards whose targets are containers on one member that keep their memory. Such an address is held where they run, so that they
+ * see the same client after a move (decision 151). @returns The ID of that member, by listen address.
+ */
+export function homesOfForwards(view: View, network: number): Map<string, number> {
+  const homeOf = (target: string): number | undefined => {
+    const instance = findInstanceById(view, portAt(view, network, target)?.instanceId ?? 0);
+    return instance !== undefined && keepsMemory(instance) ? instance.nodeId : undefined;
+  };
+  return new Map(
+    listNetworkForwards(view, network).flatMap((forward) => {
+      const [home, ...others] = new Set([...new Set(targetsOf(forward).filter(Boolean))].map(homeOf));
+      return home === undefined || others.length > 0 ? [] : [[forward.listenAddress, home] as const];
+    }),
+  );
+}
+
 export function meshListeners(view: View, network: number, self: number, members: Members): MeshListeners {
   const targets = new Set([...targetsByListener(view, network).values()].flat().map(canonicalValue));
   return {
     balancers: listLoadBalancers(view, network).map((balancer) => withStatus(view, balancer, members)),
     localTargets: [...targets].filter((address) => portAt(view, network, address)?.nodeId === self),
+    following: [...homesOfForwards(view, network).keys()],
   };
 }
 

@@ -81,6 +81,11 @@ export class FloatingHolders {
     return this.peers.others().length > 0;
   }
 
+  isHeard(member: number): boolean {
+    const node = this.peers.find(member);
+    return node !== undefined && this.peers.isHeard(node);
+  }
+
   read(): void {
     const seen = (row: FloatingHolder, former = this.rows.get(row.address)): SeenHolder =>
       former?.id === row.id && former.nodeId === row.nodeId && former.promisedMs === row.promisedMs

@@ -8,7 +8,7 @@ import { takingQuorumAlong } from '../healing/leaving-quorum.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { LanOf } from '../../networks/listeners/lan.port.js';
 import { floats, serviceAddresses } from '../../networks/listeners/listener-checks.js';
-import { listeningMeshes, portAt } from '../../networks/listeners/mesh-targets.js';
+import { homesOfForwards, listeningMeshes, portAt } from '../../networks/listeners/mesh-targets.js';
 import { type NetworkDrivers, NetworkDriversOf } from '../../networks/network-drivers.port.js';
 import { ServerConfigService } from '../../server/server-config.service.js';
 import { StoreOf } from '../../core/store.port.js';
@@ -29,13 +29,17 @@ export interface Wish {
   readonly isReady: boolean;
   /** This member takes it first when it is new. */
   readonly isPreferred: boolean;
+  /** The ID of the member that should hold it, for an address that follows its targets. */
+  readonly home?: number | undefined;
 }
+
+type Listener = Pick<Wish, 'isPreferred' | 'home'>;
 
 /** Finds the floating addresses that this member may hold. It is asked often, so it remembers what is slow to read. */
 @Injectable()
 export class FloatingWishes {
-  /** Whether a target is on this member, by listen address. */
-  private listeners: ReadonlyMap<string, boolean> | undefined;
+  /** By listen address. */
+  private listeners: ReadonlyMap<string, Listener> | undefined;
   private links: { readonly all: readonly LinkAddress[]; readonly atMs: number } | undefined;
   /** The interface that each address last had. */
   private readonly lastLinks = new Map<string, string>();
@@ -82,9 +86,9 @@ export class FloatingWishes {
     if (this.thisMember.id === 0 || this.thisMember.isWitness || this.thisMember.isEvacuated) return wishes;
     const listeners = (this.listeners ??= this.store.readNow((view) => this.readListeners(view)));
     const applied = new Set(listeners.size === 0 ? [] : [...this.drivers.values()].flatMap((driver) => driver.listenAddresses?.() ?? []));
-    for (const [address, isPreferred] of listeners) {
+    for (const [address, listener] of listeners) {
       const link = this.linkOf(address) ?? (this.server.config()['core.bgp_address'] ? '' : undefined);
-      if (link !== undefined) wishes.set(address, { link, isReady: applied.has(address), isPreferred });
+      if (link !== undefined) wishes.set(address, { link, isReady: applied.has(address), ...listener });
     }
     const { served, guarded } = this.services;
     for (const address of served) {
@@ -95,17 +99,17 @@ export class FloatingWishes {
     return wishes;
   }
 
-  private readListeners(view: View): Map<string, boolean> {
+  private readListeners(view: View): Map<string, Listener> {
     const isHere = (network: number, target: string): boolean => portAt(view, network, target)?.nodeId === this.thisMember.id;
     return new Map(
       listeningMeshes(view)
         .filter(floats)
-        .flatMap(({ id }) =>
-          [...targetsByListener(view, id)]
-            // The first target often comes with a second command, and decides which member takes the address.
-            .filter(([, all]) => all.length > 0)
-            .map(([address, all]) => [address, all.some((one) => isHere(id, one))] as const),
-        ),
+        .flatMap(({ id }) => {
+          const homes = homesOfForwards(view, id);
+          // The first target often comes with a second command, and decides which member takes the address.
+          const served = [...targetsByListener(view, id)].filter(([, all]) => all.length > 0);
+          return served.map(([address, all]) => [address, { isPreferred: all.some((one) => isHere(id, one)), home: homes.get(address) }] as const);
+        }),
     );
   }
 

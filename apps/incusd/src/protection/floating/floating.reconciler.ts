@@ -22,6 +22,8 @@ type Task = (signal: AbortSignal) => Promise<void>;
 const ROUND_MS = 100;
 /** The member of a target has this long to take a new address first. */
 const HEAD_START_MS = 300;
+/** The same for the home of an address that follows its targets. It must also probe the LAN in that time. */
+const HOME_START_MS = 1_500;
 /** A shutdown waits this long for other members to take its addresses, because it may end the quorum. */
 const HANDOVER_MS = 2_000;
 
@@ -32,6 +34,9 @@ const START = 'start';
 const TABLES: ReadonlySet<string> = new Set([...LISTENER_TABLES, 'networks_config', 'config']);
 const MEMBER_TABLES: ReadonlySet<string> = new Set(['floating_holders', 'nodes', 'nodes_roles', 'nodes_shutdowns', 'nodes_restarts']);
 
+/** A NIC that is added or removed moves no target. */
+const mayBeMove = ({ table, before, after }: Commit['changes'][number]): boolean => table === 'mesh_ports' && before !== undefined && after !== undefined;
+
 /** Decides which floating addresses this member takes, keeps and gives up. Every member does so for itself (decision 80). */
 @Injectable()
 export class FloatingReconciler {
@@ -41,6 +46,8 @@ export class FloatingReconciler {
   );
   /** Addresses that had a holder, so that their clients are waiting. */
   private readonly known = new Set<string>();
+  /** By address, the home that has had its chance to take it. A member that cannot hold it must not make it flap. */
+  private readonly offered = new Map<string, number>();
   private isLeaving = false;
   private isStopping = false;
   private unwatch: (() => void) | undefined;
@@ -76,7 +83,7 @@ export class FloatingReconciler {
       void this.passes.now();
     };
     const hear = ({ changes }: Commit): void => {
-      if (changes.some(({ table }) => TABLES.has(table))) this.wishes.forget();
+      if (changes.some((change) => TABLES.has(change.table) || mayBeMove(change))) this.wishes.forget();
       else if (!changes.some(({ table }) => MEMBER_TABLES.has(table))) return;
       this.readHolders();
       void this.passes.now();
@@ -139,6 +146,7 @@ export class FloatingReconciler {
     ]);
     for (const address of addresses) if (!this.tasks.has(address)) this.settle(address, wishes.get(address));
     for (const address of this.known) if (!addresses.has(address)) this.known.delete(address);
+    for (const [address, home] of this.offered) if (wishes.get(address)?.home !== home) this.offered.delete(address);
     // Also for listeners that this member cannot hold now: it may get an interface in their subnet.
     if (addresses.size > 0 || this.wishes.hasCandidates) this.passes.every(rounds(this.store, ROUND_MS));
     else this.passes.cancel();
@@ -160,7 +168,10 @@ export class FloatingReconciler {
     if (holder !== undefined)
       return this.holders.isAbandoned(address, wish.link) ? (signal) => this.claims.takeOver(holder, wish.link, signal) : undefined;
     return async (signal) => {
-      if (!wish.isPreferred && !this.known.has(address)) await clock.sleep(HEAD_START_MS, signal);
+      if (this.hasOtherHome(wish)) {
+        this.offered.set(address, wish.home);
+        await until(() => signal.aborted || this.holders.rows.has(address), HOME_START_MS, 20);
+      } else if (!wish.isPreferred && !this.known.has(address)) await clock.sleep(HEAD_START_MS, signal);
       if (!this.holders.rows.has(address)) await this.claims.takeFree(address, wish.link, signal);
     };
   }
@@ -174,8 +185,13 @@ export class FloatingReconciler {
     if (wish?.isReady !== true || wish.link !== link) return (signal) => this.claims.giveUp(holder, signal);
     if (this.leases.linkOf(address) === undefined) return (signal) => this.claims.resume(holder, signal);
     if (this.isStopping) return undefined;
+    if (this.hasOtherHome(wish) && this.offered.get(address) !== wish.home) return (signal) => this.claims.giveUp(holder, signal);
     const { rivals } = this.wishes;
     return this.leases.needsPromise(address, rivals, promisedMs) ? () => this.leases.promise(address, rivals) : undefined;
+  }
+
+  private hasOtherHome(wish: Wish): wish is Wish & { readonly home: number } {
+    return wish.home !== undefined && wish.home !== this.wishes.self && this.holders.isHeard(wish.home);
   }
 
   /** If the quorum has gone with the carrier, no other member can have the address, and it stays here with its connections. */

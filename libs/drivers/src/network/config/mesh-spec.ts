@@ -47,6 +47,8 @@ export interface MeshListeners {
   readonly balancers: readonly MeshBalancer[];
   /** The targets of forwards and load balancers that are NICs on this member. */
   readonly localTargets: readonly string[];
+  /** The listen addresses of the forwards that follow their targets, whose connections outlast a move. */
+  readonly following?: readonly string[];
 }
 
 export interface MeshAccess {

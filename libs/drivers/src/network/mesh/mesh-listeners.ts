@@ -11,6 +11,7 @@ import { forwardLines } from '../firewall/forward-rules.js';
 import { chain, policyOf } from '../firewall/nft-network.js';
 import { guardChains, guardedDnat, setsOf } from '../floating/address-guard.js';
 import { hasAddress, linkAddresses } from '../floating/lan.js';
+import { followingLines } from './following-forwards.js';
 import type { MeshPlan } from './mesh-plan.js';
 
 export const listenAddressesOf = ({ forwards = [], mesh }: NetworkSpec): string[] =>
@@ -27,7 +28,7 @@ export function listenerLines(plan: MeshPlan): string[] {
   return [
     ...guardedDnat(bridge, addresses, dnat),
     // Before the NAT of the whole network.
-    ...chain(`lstpstrt.${bridge}`, 'nat hook postrouting priority 99', sourceLines(plan, addresses)),
+    ...chain(`lstpstrt.${bridge}`, 'nat hook postrouting priority 99', [...followingLines(plan), ...sourceLines(plan, addresses)]),
   ];
 }
 

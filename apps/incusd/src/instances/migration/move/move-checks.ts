@@ -12,7 +12,7 @@ import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.
 import { StoreOf } from '../../../core/store.port.js';
 import { ForeignObjects } from '../../../storage/core/foreign-objects.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
-import { keepsMemory } from '../../core/keeps-memory.js';
+import { keepsMemory } from '../../../core/keeps-memory.js';
 import { refuseProtectedStart } from '../../core/security-keys.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { LiveMoves } from '../live/live-moves.service.js';

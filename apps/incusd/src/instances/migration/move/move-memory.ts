@@ -5,7 +5,7 @@ import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { Log } from '../../../core/log.js';
-import { keepsMemory, type MemoryWish } from '../../core/keeps-memory.js';
+import { keepsMemory, type MemoryWish } from '../../../core/keeps-memory.js';
 import { InstanceStopService } from '../../lifecycle/instance-stop.service.js';
 import { MemoryObstacles } from '../../placement/memory-obstacles.js';
 import type { MoveOptions } from './move-planner.js';

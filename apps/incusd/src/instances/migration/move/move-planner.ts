@@ -8,7 +8,7 @@ import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.
 import { StoreOf } from '../../../core/store.port.js';
 import { ConfigChecks } from '../../admission/config-checks.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
-import type { MemoryWish } from '../../core/keeps-memory.js';
+import type { MemoryWish } from '../../../core/keeps-memory.js';
 import { ClusterCpus } from '../../placement/cluster-cpus.service.js';
 import { type Changes, planRelocation, type Relocation } from '../../placement/relocation-plan.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';

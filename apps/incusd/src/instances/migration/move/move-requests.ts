@@ -20,7 +20,7 @@ import { progressOn } from '../../../storage/migration/transfer-progress.js';
 import { MoveChecks } from './move-checks.js';
 import { resourcesOf } from '../../core/instance-resources.js';
 import type { MoveOptions } from './move-planner.js';
-import { keepsMemory } from '../../core/keeps-memory.js';
+import { keepsMemory } from '../../../core/keeps-memory.js';
 import { isMeantToRun } from '../../core/meant-to-run.js';
 import { MoveMemory } from './move-memory.js';
 import { MovePreviews } from './move-previews.js';
