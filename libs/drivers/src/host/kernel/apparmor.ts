@@ -6,7 +6,7 @@ import { ifPresent, isPresent } from '../files/if-present.js';
 import { installAdvice } from '../programs/packages.js';
 import { NOBODY } from '../programs/confinement.js';
 import { run } from '../programs/process.js';
-import { mkdir, open, readFile, rmdir, stat, writeFile } from '../lanes/files.js';
+import { mkdir, open, readdir, readFile, rmdir, stat, writeFile } from '../lanes/files.js';
 
 const KERNEL = '/sys/kernel/security/apparmor';
 const PARSER = 'apparmor_parser';
@@ -131,6 +131,12 @@ export const isInNamespace = async (): Promise<boolean> =>
 export async function createNamespace(name: string): Promise<void> {
   await removeNamespace(name);
   await mkdir(`${KERNEL}/policy/namespaces/${name}`);
+}
+
+/** Whether a policy namespace has neither profiles nor namespaces. */
+export async function isNamespaceEmpty(name: string): Promise<boolean> {
+  const lists = ['profiles', 'namespaces'].map((kind) => ifPresent(readdir(`${KERNEL}/policy/namespaces/${name}/${kind}`)));
+  return (await Promise.all(lists)).every((names = []) => names.length === 0);
 }
 
 /** Also unloads the profiles in it. Does nothing if it is missing. */

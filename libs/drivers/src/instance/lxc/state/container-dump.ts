@@ -12,6 +12,7 @@ import { mountTarget } from '../mount-target.js';
 import type { RunningContainer } from '../running-container.js';
 import { cgroupOptions, commonOptions, withCriu } from './criu-run.js';
 import { CONSOLE, mountPointsIn, sourcesIn } from './given-mounts.js';
+import { forgetNamespace, profilesObstacle } from './guest-profiles.js';
 import { forgetOuterMasters } from './mount-masters.js';
 import { type Manifest, STATE_VERSION, type StateDirectory } from './state-directory.js';
 import { lastingSession, sessionObstacle } from './state-obstacles.js';
@@ -95,10 +96,13 @@ async function complete(paths: LxcPaths, { spec, container, state }: Dump, manif
   const session = await lastingSession(container);
   if (session !== undefined) throw cannotSave(sessionObstacle(session));
   const { pid, startTicks } = container.record.init;
+  const profiles = await profilesObstacle(pid);
+  if (profiles !== undefined) throw cannotSave(profiles);
   for (const [index, point] of manifest.archived.entries())
     await runOk([paths.sidecarPath, 'tmpfs-archive', String(pid), startTicks, 'save', point, state.archive(index)], TRANSFER);
   const application = applicationFilesOf(paths, spec.key);
   for (const name of KEPT_FILES) await ifPresent(copyFile(application[name], state.file(name)));
   await forgetOuterMasters(state.images);
+  await forgetNamespace(state.images);
   await state.seal(manifest);
 }

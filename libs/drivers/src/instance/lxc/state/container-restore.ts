@@ -22,7 +22,7 @@ import { filesOf, type InstanceFiles, type LxcPaths } from '../lxc-start.js';
 import { KEPT_FILES } from './container-dump.js';
 import { cgroupOptions, commonOptions, withCriu } from './criu-run.js';
 import { CONSOLE, sourcesIn } from './given-mounts.js';
-import { labelOf } from './guest-processes.js';
+import { profileOptions } from './guest-profiles.js';
 import { delegateGroups, requireConfinedLike, setSysctls } from './restored-confinement.js';
 import { prepareStandIn, statusPipeOf } from './stand-in.js';
 import type { Manifest, StateDirectory } from './state-directory.js';
@@ -31,6 +31,8 @@ import { requireSameTerms, termsOf } from './state-terms.js';
 /** It is in the run directory while the recorded first process is the stand-in. */
 const MARK = 'restoring';
 const PTS_MAJOR = 136;
+/** Once the memory is back, CRIU sets the credentials and the label. If the first process fails at that, CRIU waits for ever. */
+const CREDENTIALS_MS = 60_000;
 
 /** Whether a daemon has died during a restore, before the guest could run. */
 export const wasRestoring = (paths: LxcPaths, key: string): boolean => existsSync(join(filesOf(paths, key).dir, MARK));
@@ -86,13 +88,19 @@ export class ContainerRestore {
       command,
       dir: this.files.dir,
       log,
-      steps: ['pre-resume', 'post-resume'],
+      steps: ['post-restore', 'pre-resume', 'post-resume'],
       failure: 'CRIU failed to restore the container',
     };
     const cancel = (): void => void signalProcess(standIn.init, 'SIGKILL');
     await withCriu(job, async (run) => {
       signal.addEventListener('abort', cancel);
-      const pid = await run.nextStep().finally(() => signal.removeEventListener('abort', cancel));
+      const pid = await run
+        .nextStep()
+        .then(() => {
+          const timer = setTimeout(cancel, CREDENTIALS_MS);
+          return run.nextStep().finally(() => clearTimeout(timer));
+        })
+        .finally(() => signal.removeEventListener('abort', cancel));
       signal.throwIfAborted();
       await requireConfinedLike(standIn.init.pid, pid, standIn.groups);
       await Promise.all([setSysctls(config, pid, this.spec.privileged), delegateGroups(standIn.groups), leaveGuest(run.pid)]);
@@ -142,7 +150,6 @@ export class ContainerRestore {
   private command({ init, cgroups, console }: StandIn, sources: readonly string[], log: string): [string, ...string[]] {
     const { criu, directory, manifest } = this.saved;
     const stage = join(this.paths.devicesDir, this.spec.key);
-    const label = labelOf(init.pid).replace(/ \(\w+\)$/, '');
     return [
       this.paths.sidecarPath,
       ...['revive', String(init.pid), init.startTicks, statusPipeOf(this.paths, this.spec.key), console ?? '-'],
@@ -154,7 +161,7 @@ export class ContainerRestore {
       ...manifest.mounts.flatMap((_, index) => ['--external', `mnt[${index}]:${join(stage, String(index))}`]),
       ...this.spec.nics.flatMap(({ name }) => ['--external', `netdev[${name}]:${name}`]),
       ...(manifest.terminal === undefined ? [] : ['--inherit-fd', `fd[3]:${manifest.terminal}`]),
-      ...(label === '' || label === 'unconfined' ? [] : ['--lsm-profile', `apparmor:${label}`]),
+      ...profileOptions(init.pid),
     ];
   }
 

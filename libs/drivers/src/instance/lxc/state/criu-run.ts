@@ -53,7 +53,7 @@ export const cgroupOptions = (cgroups: string): string[] =>
  */
 export async function withCriu(job: CriuJob, work: (criu: HeldCriu) => Promise<void>): Promise<void> {
   const directory = await open(job.dir, 'r');
-  const steps = new Steps();
+  const steps = new Steps(job.steps);
   const server = createServer((socket) => steps.accept(socket));
   try {
     await rm(join(job.dir, SOCKET), { force: true });
@@ -92,7 +92,9 @@ class Steps {
   private held: Socket | undefined;
   private arrived = arrival();
   private isRefusing = false;
-  private isPastFirst = false;
+  private released = 0;
+
+  constructor(private readonly names: readonly string[]) {}
 
   accept(socket: Socket): void {
     socket.on('error', () => socket.destroy());
@@ -112,14 +114,15 @@ class Steps {
   release(): void {
     if (this.held === undefined) return;
     this.held.end('1');
-    [this.held, this.arrived, this.isPastFirst] = [undefined, arrival(), true];
+    [this.held, this.arrived] = [undefined, arrival()];
+    this.released++;
   }
 
-  /** @returns Whether that ends CRIU. Its first step is the last one that can. */
+  /** @returns Whether that ends CRIU. At `post-resume` the guest runs already. */
   refuse(): boolean {
     this.isRefusing = true;
     this.held?.destroy();
-    return !this.isPastFirst;
+    return (this.names[this.released] ?? 'post-resume') !== 'post-resume';
   }
 }
 

@@ -13,6 +13,7 @@ import { parseRawLxc } from '../lxc-config.js';
 import { optionsOf } from '../mount-stage.js';
 import type { RunningContainer } from '../running-container.js';
 import { type GuestProcess, guestProcesses, labelOf, namespaceOf, sessionsAmong } from './guest-processes.js';
+import { profilesObstacle } from './guest-profiles.js';
 
 /** A restore treats these keys as a start does. */
 const PLAIN_RAW_KEYS = /^lxc\.(console\.path|cap\.(drop|keep)|cgroup2?\.(?!dir|relative).*|environment|signal\.halt|sysctl\..*)$/;
@@ -58,7 +59,7 @@ export async function guestObstacle(spec: ContainerSpec, container: RunningConta
       return `the host has mounts below its disk ${quote(device)}`;
   const session = await lastingSession(container);
   if (session !== undefined) return sessionObstacle(session);
-  return sandboxObstacle(await guestProcesses(container.groups), pid);
+  return (await sandboxObstacle(await guestProcesses(container.groups), pid)) ?? profilesObstacle(pid);
 }
 
 export const sessionObstacle = ({ name }: GuestProcess): string => `the command ${quote(name)} of an exec session is running. End it first`;

@@ -22,6 +22,8 @@ export function termsOf(spec: ContainerSpec, files: InstanceFiles): Terms {
     'ID map': keys(/^lxc\.idmap$/),
     capabilities: [keys(/^lxc\.cap\./), readSmallFile(join(files.dir, 'confinement.limits'))],
     'system call filter': keys(/^lxc\.seccomp\.profile$/).length === 0 ? '' : readSmallFile(files.seccompProfile ?? ''),
+    // CRIU can neither give a label to a process that had none, nor restore one without AppArmor.
+    'use of AppArmor': lines.some(([key, value]) => key === 'lxc.apparmor.profile' && value !== 'unconfined'),
     'kernel limits': keys(/^lxc\.prlimit\./),
     nesting: lines.some(([, value]) => value.includes(' dev/.lxc/proc ')),
     'root disk options': [spec.rootReadonly, spec.rootOptions ?? []],
