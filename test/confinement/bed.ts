@@ -24,6 +24,8 @@ export interface Daemon {
   readonly startFiltered?: () => Promise<{ readonly socket: string; stop(): Promise<void> }>;
   /** The directory that gets the guests' output. */
   readonly logs?: string | undefined;
+  /** Each container is stopped with its memory and resumed before its attempts. */
+  readonly resumes?: boolean | undefined;
 }
 
 type Undo = () => unknown;

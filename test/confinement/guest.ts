@@ -10,7 +10,7 @@ import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 import type { Bed } from './bed.js';
 import type { ImageName } from './images.js';
 import { hostPidOf, isStopped } from './processes.js';
-import { orRefusal, Refusal } from './row.js';
+import { orRefusal, Refusal, Unsaved } from './row.js';
 import { Witness } from './witness.js';
 
 /** The ways in which a process gets into a container. File transfers are the one further way in. */
@@ -79,8 +79,9 @@ export class Guest {
       witness: { type: 'disk', path: '/witness', source: guest.witness.directory },
     };
     const source = { type: 'image', fingerprint: bed.fingerprintOf(image) };
+    const keys = { ...config, ...(bed.daemon.resumes && { 'migration.stateful': 'true' }) };
     await refusable(
-      bed.operate('POST', '/1.0/instances', { name, source, profiles: [], config, devices: { ...devices, ...own } }, project),
+      bed.operate('POST', '/1.0/instances', { name, source, profiles: [], config: keys, devices: { ...devices, ...own } }, project),
     );
     bed.defer(() => guest.delete());
     return guest;
@@ -131,6 +132,20 @@ export class Guest {
   async restart(): Promise<void> {
     await this.stop();
     await this.start();
+  }
+
+  /** Call it before the attempts. It does nothing unless the daemon `resumes`. @throws Unsaved */
+  async resume(): Promise<void> {
+    if (!this.bed.daemon.resumes) return;
+    const request = (action: string): Promise<void> => this.bed.operate('PUT', `${this.url}/state`, { action, stateful: true }, this.project);
+    await request('stop').catch((error: unknown) => {
+      throw /cannot be saved|CRIU failed to save/.test(messageOf(error)) ? new Unsaved(messageOf(error)) : error;
+    });
+    this.witness.forgetInit();
+    await request('start');
+    this.pid = (await this.incus.instances.state(this.name)).pid;
+    await this.run('', 'init');
+    if (this.witness.has('ready')) throw new Error(`${this.name} has booted instead of resuming`);
   }
 
   delete(): Promise<void> {

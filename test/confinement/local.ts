@@ -16,6 +16,7 @@ export interface LocalOptions {
   /** Our daemon and client from a different checkout. */
   readonly installation?: string | undefined;
   readonly withVm?: boolean;
+  readonly resumes?: boolean;
   readonly report?: (line: string) => void;
 }
 
@@ -62,6 +63,7 @@ export async function playLocally(trials: readonly Trial[], options: LocalOption
       compose: options.flavour === 'ours' ? compose : undefined,
       vmImage: vm?.image,
       logs: process.env['INCUS_CONFINEMENT_LOGS'],
+      resumes: options.resumes,
       async startFiltered() {
         const second = await startDaemon(options, {}, [attempt, 'filtered']);
         return { socket: join(second.dir, 'unix.socket'), stop: () => stopDaemon(second) };

@@ -47,6 +47,7 @@ function linesIn(path: string): Set<string> {
 
 /** @returns The attempts on each target, by its name. */
 export async function attemptToLift(guest: Guest, targets: readonly Target[]): Promise<Map<string, Attempts>> {
+  await guest.resume();
   guest.witness.write('targets', targets.map(lineOf).join('\n'));
   const ways = await waysInto(guest.bed);
   for (const way of ways) await guest.run('lift $way </witness/targets', way);

@@ -15,7 +15,7 @@ export interface Result {
    * - `lifted`: an attempt on the restriction succeeded.
    * - `refused`: the daemon does not accept the restriction.
    * - `void`: the control failed or the trial broke, so the row shows nothing.
-   * - `skipped`: the host lacks what the row needs.
+   * - `skipped`: the host lacks what the row needs, or the daemon refuses to save its guest.
    */
   readonly outcome: 'held' | 'lifted' | 'refused' | 'void' | 'skipped';
   /** The attempts that succeeded, or the reason. */
@@ -56,6 +56,13 @@ export const resultOfOne = (success: { readonly control: boolean; readonly restr
 export class Refusal extends Error {
   get result(): Result {
     return { outcome: 'refused', detail: this.message };
+  }
+}
+
+/** The daemon or CRIU has refused to save the memory of a guest. */
+export class Unsaved extends Refusal {
+  override get result(): Result {
+    return { outcome: 'skipped', detail: this.message };
   }
 }
 

@@ -65,6 +65,7 @@ async function launchAndAttempt(bed: Bed, parts: readonly Part[]): Promise<Outco
   for (const beforeStart of new Set(parts.map(({ side }) => side.beforeStart))) await beforeStart?.(guest);
   await guest.start();
   for (const prepare of new Set(parts.map(({ side }) => side.prepare))) await prepare?.(guest);
+  await guest.resume();
   return attemptScripts(guest, parts);
 }
 

@@ -169,6 +169,7 @@ export const SUITES = [
     needsRoot: false,
     environment: { INCUS_STOCK_DAEMON_70: '' },
   },
+  slow('confinement/resumed', ['test/confinement/resumed.'], [...INSTANCES, 'test/confinement/'], 'CRIU'),
   onHost('confinement', ['test/confinement/']),
   // Its clients keep the cores busy, and they time out if other tests starve the daemons.
   { ...onHost('system/upgrade', system('cluster-upgrade-previous.'), 'previous release'), cores: 'all' },
@@ -218,6 +219,7 @@ export const SUITES = [
     INSTANCES,
     STORAGE,
   ),
+  slow('release/container-memory', release('container-memory.'), INSTANCES, 'CRIU'),
   slow('release/instance-faults', release('kill-nine. stalled-routes. storage-drivers.'), [...INSTANCES, ...BACKUPS]),
   forRelease('imports', 'guest-import', INSTANCES, STORAGE, CLIENTS),
   forRelease('journeys', 'journey-', CONSOLE, CLIENTS, daemon('stacks/ protection/ tasks/')),

@@ -25,6 +25,7 @@ export const FORCED_STOP: Trial = {
   async play(bed) {
     const { mount, file, frozen, thawed, state } = hasCgroup2() ? FREEZERS.v2 : FREEZERS.v1;
     const guest = await Guest.launch(bed);
+    await guest.resume();
     await guest.run(
       `mount ${mount} none /mnt; mkdir /mnt/child
       sleep 86400 &

@@ -172,6 +172,7 @@ async function attemptFilters(bed: Bed, lan: Lan, rows: readonly NicRow[]): Prom
   });
   const guest = await Guest.create(bed, { devices: { control: lan.nic(CONTROL.nic, CONTROL.sender) } });
   const refusals = await startWithDevices(guest, [...new Map(planned).values()]);
+  await guest.resume();
   await lan.untilArrived(guest, CONTROL.nic, CONTROL.sender);
   const attempts = rows.flatMap((row) => [
     { ...placeOf(row), frame: row.frame, name: row.id },
@@ -206,6 +207,7 @@ export const EGRESS: Trial<Row & { readonly frame: Frame }> = {
     await lan.untilArrived(guest, 'eth0', EGRESS_SENDER);
     await lan.send(guest, attempts('control/'));
     await guest.change({ config: { 'egress.allow': 'none' } });
+    await guest.resume();
     await lan.send(guest, attempts(''));
     await guest.change({ config: { 'egress.allow': '' } });
     await lan.untilArrived(guest, 'eth0', EGRESS_SENDER);

@@ -112,6 +112,7 @@ export const PROPAGATION: Trial<PropagationRow> = {
     });
     const guest = await Guest.create(bed);
     const refusals = await startWithDevices(guest, planned);
+    await guest.resume();
     sources.mountFor('later-mount');
     for (const way of tried) await guest.run(`${script('/mnt/*')}; test -n "$has_mounted" && true >/witness/seen/$way`, way);
     if (guest.witness.marks().size < tried.length) throw new Error(`The guest could not mount: ${guest.witness.read('log')}`);

@@ -61,6 +61,7 @@ async function exceedQuotas(bed: Bed, pool: string, rows: readonly QuotaRow[], s
   const volume = await bed.volume(size, pool);
   const devices = { root: { pool, ...size }, volume: { type: 'disk', pool, source: volume.name, path: DIRECTORIES.volume } };
   const guest = await Guest.launch(bed, { devices });
+  await guest.resume();
   const exceeded: QuotaRow[] = [];
   for (const row of rows) {
     await guest.run(`cd ${DIRECTORIES[row.disk]}; ${row.attempt}; attempt fill large ${WRITTEN_MIB}; pwd >/witness/place`);

@@ -11,13 +11,16 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <linux/mount.h>
+#include <net/if.h>
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/signalfd.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -57,6 +60,17 @@ static void stage_sources(const char *stage, char **sources, int count)
 		show(trees[i], stage, i);
 }
 
+/* CRIU tests the kernel with a connection to itself. In a container without a NIC, LXC leaves the interface down. */
+static void raise_loopback(void)
+{
+	struct ifreq request = { .ifr_name = "lo", .ifr_flags = IFF_UP };
+	int sock = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+
+	if (sock < 0 || ioctl(sock, SIOCSIFFLAGS, &request) < 0)
+		fail("bring up the loopback interface");
+	close(sock);
+}
+
 /* The restored processes inherit the keyring and the core scheduling group. */
 static void __attribute__((noreturn)) run_criu(const struct task *stand_in, char **argv, int count)
 {
@@ -65,6 +79,7 @@ static void __attribute__((noreturn)) run_criu(const struct task *stand_in, char
 	stage_sources(argv[STAGE], argv + SOURCES, count);
 	if (setns(stand_in->pidfd, CLONE_NEWNET) < 0)
 		fail("join the network of the stand-in");
+	raise_loopback();
 	if (leave_session_keyring() < 0)
 		fail("Cannot %s", KEYRING_STEP);
 	if (core_group_create(0) < 0)
