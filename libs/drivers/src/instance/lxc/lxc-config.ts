@@ -32,6 +32,8 @@ export interface LxcHost {
   readonly hiddenCalls?: readonly string[];
   /** Containers with a user namespace mount a binfmt_misc of their own (Linux 6.7). */
   readonly binfmtNamespaced: boolean;
+  /** Whether the kernel has Multipath TCP. */
+  readonly hasMptcp?: boolean;
 }
 
 /** Where lxcfs is mounted, and what it has: paths below that, the same as below the container's root. */
@@ -206,6 +208,8 @@ const shellWord = (text: string): string => (/^[\w./-]+$/.test(text) ? text : `'
 /** A privileged container must not use these capabilities against the host. */
 export const PRIVILEGED_DROPS: readonly string[] = ['sys_time', 'sys_module', 'sys_rawio', 'mac_admin', 'mac_override'];
 
+const hasOwnNetwork = (spec: ContainerSpec): boolean => spec.sharedNetwork === undefined && !hasRawKey(spec, /^lxc\.namespace\./);
+
 function securityLines(spec: ContainerSpec, host: LxcHost, files: LxcFiles): Line[] {
   const lines: Line[] = [];
   if (spec.privileged) lines.push(['lxc.cap.drop', PRIVILEGED_DROPS.join(' ')]);
@@ -221,6 +225,9 @@ function securityLines(spec: ContainerSpec, host: LxcHost, files: LxcFiles): Lin
   if (files.seccompProfile !== undefined) lines.push(['lxc.seccomp.profile', files.seccompProfile]);
   // Otherwise LXC skips the filter, in silence, if the daemon has one.
   if (asksForFilter(spec.config)) lines.push(['lxc.seccomp.allow_nesting', '1']);
+  // CRIU cannot save such a socket. Go listens with one since 1.24, and falls back to TCP.
+  if (host.hasMptcp === true && isTrue(spec.config['migration.stateful']) && hasOwnNetwork(spec))
+    lines.push(['lxc.sysctl.net.mptcp.enabled', '0']);
   for (const [key, value] of sortedWithPrefix(spec.config, 'linux.sysctl.')) lines.push([`lxc.sysctl.${key}`, value]);
   for (const [key, value] of sortedWithPrefix(spec.config, 'limits.kernel.')) lines.push([`lxc.prlimit.${key}`, value]);
   return lines;

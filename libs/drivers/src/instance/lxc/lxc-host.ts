@@ -1,7 +1,7 @@
 import { release, totalmem, uptime } from 'node:os';
 import { parseNumberRanges } from '@incus/api/instances/instance-limits.js';
 import { messageOf } from '@incus/base/fault.js';
-import { ifInstalled, ifPresent } from '../../host/files/if-present.js';
+import { ifInstalled, ifPresent, isPresent } from '../../host/files/if-present.js';
 import { detectCgroups, type CgroupLayout } from '../../host/kernel/cgroup.js';
 import { type NumaNodes, readNumaNodes } from '../../host/resources/numa-nodes.js';
 import { run } from '../../host/programs/process.js';
@@ -38,6 +38,7 @@ export async function lookAtHost(): Promise<HostFacts> {
     // Each start looks for it.
     lxcfs: undefined,
     binfmtNamespaced: kernelAtLeast(release(), 6, 7),
+    hasMptcp: await isPresent('/proc/sys/net/mptcp/enabled'),
     memoryBytes: totalmem(),
     onlineCpus: parseNumberRanges((await readFile('/sys/devices/system/cpu/online', 'utf8')).trim()),
     numaNodes: await readNumaNodes(),
