@@ -25,6 +25,7 @@ static const struct {
 	{ "broker", command_broker },
 	{ "condemn", command_condemn },
 	{ "connect", command_connect },
+	{ "connections", command_connections },
 	{ "conntrack", command_conntrack },
 	{ "console", command_console },
 	{ "copy", command_copy },

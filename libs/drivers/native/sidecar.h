@@ -22,6 +22,7 @@ int command_announce(int argc, char **argv);
 int command_bpffs(int argc, char **argv);
 int command_broker(int argc, char **argv);
 int command_connect(int argc, char **argv);
+int command_connections(int argc, char **argv);
 int command_conntrack(int argc, char **argv);
 int command_console(int argc, char **argv);
 int command_datagrams(int argc, char **argv);

@@ -2,9 +2,11 @@
  * CRIU runs this program without arguments at each of its steps. At those in INCUS_CRIU_STEPS it sends "PID\n", the container's first
  * process, to the socket `criu.socket` in INCUS_CRIU_DIR, and waits for the daemon's byte.
  *
- * Without that byte the step fails, also when the daemon dies: a dump then lets the container run on, and a restore ends it.
+ * Without that byte the step fails, also when the daemon dies: a dump then lets the container run on, and a restore ends it. The
+ * state of such a dump loses the file `seal` in INCUS_CRIU_STATE first, because the container is about to change its disks.
  */
 #define _GNU_SOURCE
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,6 +27,14 @@ static bool is_allowed(const char *dir, const char *init)
 	       dprintf(sock, "%s\n", init) > 0 && read(sock, &answer, 1) == 1;
 }
 
+static void break_seal(const char *state)
+{
+	int dir = state == NULL ? -1 : open(state, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+	if (dir >= 0 && unlinkat(dir, "seal", 0) == 0)
+		fsync(dir);
+}
+
 int criu_step(const char *step)
 {
 	const char *steps = getenv("INCUS_CRIU_STEPS"), *dir = getenv("INCUS_CRIU_DIR"), *init = getenv("CRTOOLS_INIT_PID");
@@ -33,6 +43,7 @@ int criu_step(const char *step)
 		return 0;
 	if (init != NULL && is_allowed(dir, init))
 		return 0;
+	break_seal(getenv("INCUS_CRIU_STATE"));
 	/* CRIU ignores a failure of this step. It still traces the process, so the number is not reused. */
 	if (init != NULL && strcmp(step, "pre-resume") == 0)
 		kill((pid_t)number_of(init, "process"), SIGKILL);

@@ -19,6 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -71,6 +72,19 @@ static void raise_loopback(void)
 	close(sock);
 }
 
+/* CRIU sets the limits inside the user namespace, where it can only lower them, and ignores a failure. */
+static void raise_limits(pid_t stand_in)
+{
+	for (int resource = 0; resource < RLIM_NLIMITS; resource++) {
+		struct rlimit own, given;
+
+		if (getrlimit(resource, &own) < 0 || prlimit(stand_in, resource, NULL, &given) < 0)
+			fail("read the kernel limits");
+		if (given.rlim_max > own.rlim_max && setrlimit(resource, &(struct rlimit){ own.rlim_cur, given.rlim_max }) < 0)
+			fail("raise the kernel limits");
+	}
+}
+
 /* The restored processes inherit the keyring and the core scheduling group. */
 static void __attribute__((noreturn)) run_criu(const struct task *stand_in, char **argv, int count)
 {
@@ -80,6 +94,7 @@ static void __attribute__((noreturn)) run_criu(const struct task *stand_in, char
 	if (setns(stand_in->pidfd, CLONE_NEWNET) < 0)
 		fail("join the network of the stand-in");
 	raise_loopback();
+	raise_limits(stand_in->pid);
 	if (leave_session_keyring() < 0)
 		fail("Cannot %s", KEYRING_STEP);
 	if (core_group_create(0) < 0)

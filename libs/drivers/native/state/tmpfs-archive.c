@@ -1,9 +1,10 @@
 /*
  * tmpfs-archive PID START-TIME save MOUNT-POINT FILE
- * tmpfs-archive PID START-TIME load DIRECTORY FILE
+ * tmpfs-archive PID START-TIME load DIRECTORY FILE GROUP...
  *
  * Packs a tmpfs that the host has given to a container, or unpacks it into a new one. MOUNT-POINT is a path in the container, and
- * DIRECTORY one on the host. tar runs as the container's root, and the archive has the container's IDs.
+ * DIRECTORY one on the host. tar runs as the container's root, and the archive has the container's IDs. The files count
+ * against the memory limit of the cgroups that tar joins.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -17,7 +18,7 @@
 
 #include "sidecar.h"
 
-enum { PID = 2, START_TIME, ACTION, PLACE, FILE_NAME, ARGUMENTS };
+enum { PID = 2, START_TIME, ACTION, PLACE, FILE_NAME, GROUPS };
 
 static int open_inside(pid_t pid, const char *point)
 {
@@ -35,8 +36,8 @@ int command_tmpfs_archive(int argc, char **argv)
 	struct task task;
 
 	errno = 0;
-	if (argc != ARGUMENTS)
-		fail("usage: tmpfs-archive PID START-TIME save|load PLACE FILE");
+	if (argc < GROUPS)
+		fail("usage: tmpfs-archive PID START-TIME save|load PLACE FILE [GROUP...]");
 	if (task_open(&task, (pid_t)number_of(argv[PID], "process"), (unsigned long long)number_of(argv[START_TIME], "time")) < 0)
 		fail("find the container");
 	bool saves = strcmp(argv[ACTION], "save") == 0;
@@ -46,6 +47,10 @@ int command_tmpfs_archive(int argc, char **argv)
 
 	if (place < 0 || file < 0 || namespaces < 0 || dup2(file, saves ? STDOUT_FILENO : STDIN_FILENO) < 0)
 		fail("open %s", argv[PLACE]);
+	for (char **group = argv + GROUPS; *group != NULL; group++) {
+		if (cgroup_join(*group, 0) < 0)
+			fail("join %s", *group);
+	}
 	task_join(&task, namespaces & CLONE_NEWUSER, 0, 0);
 	if (fchdir(place) < 0)
 		fail("enter %s", argv[PLACE]);

@@ -6,10 +6,12 @@ import { isTmpfsDisk } from '@incus/api/devices/devices.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { type InstanceRecord, setInstanceStateful } from '@incus/db/repositories/instances/instances.repository.js';
 import { ensureStateKey, findStateKey } from '@incus/db/repositories/instances/state-keys.repository.js';
+import { listPortsOfInstance } from '@incus/db/repositories/networks/mesh.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { canKeepState, type StateKeeping } from '@incus/drivers/instance/capabilities/state-keeping.js';
+import { SEAL } from '@incus/drivers/instance/lxc/state/state-directory.js';
 import { isPresent } from '@incus/drivers/host/files/if-present.js';
 import { rm } from '@incus/drivers/host/lanes/files.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
@@ -23,6 +25,7 @@ import { SpecBuilder } from '../spec/spec-builder.js';
 
 /** In the instance's volume, as in Incus. That of a container is a directory. */
 const fileOf = ({ volumePath }: InstanceSpec): string => join(volumePath, 'state');
+const isComplete = (spec: InstanceSpec): Promise<boolean> => isPresent(spec.type === 'container' ? join(fileOf(spec), SEAL) : fileOf(spec));
 const removeState = (spec: InstanceSpec): Promise<void> => rm(fileOf(spec), { recursive: true, force: true });
 
 /** Spares most containers a look into their volume. */
@@ -105,7 +108,7 @@ export class SavedMemory {
 
   /** Checks the file too: a transaction that timed out may have been committed after the file was removed. */
   async has(instance: InstanceRecord): Promise<boolean> {
-    return instance.stateful && (await isPresent(fileOf(this.specs.known(instance))));
+    return instance.stateful && (await isComplete(this.specs.known(instance)));
   }
 
   async start(instance: InstanceRecord, spec: InstanceSpec, signal: AbortSignal): Promise<InstanceHandle> {
@@ -118,7 +121,7 @@ export class SavedMemory {
       return await driver.startFromState(keyed, fileOf(spec), signal);
     } catch (error) {
       // Without the file the instance has run, and may have changed its disks.
-      if (await isPresent(fileOf(spec))) await this.record(instance, true);
+      if (await isComplete(spec)) await this.record(instance, true);
       throw error;
     }
   }
@@ -150,7 +153,9 @@ export class SavedMemory {
     if (spec.type !== 'container') return spec;
     const fresh = randomBytes(32).toString('hex');
     const key = this.store.readNow(findStateKey) ?? (await this.store.transaction(async (tx) => ensureStateKey(tx, fresh)));
-    return { ...spec, stateKey: Buffer.from(key, 'hex') };
+    const ports = this.store.readNow((view) => listPortsOfInstance(view, spec.id));
+    const meshAddresses = ports.flatMap(({ ipv4, ipv6 }) => [ipv4 ?? [], ipv6 ?? []].flat());
+    return { ...spec, stateKey: Buffer.from(key, 'hex'), meshAddresses };
   }
 
   private record({ id }: InstanceRecord, isKept: boolean): Promise<void> {

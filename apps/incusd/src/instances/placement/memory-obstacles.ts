@@ -4,7 +4,7 @@ import { messageOf } from '@incus/base/fault.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { instructionFlags } from '@incus/drivers/host/resources/instruction-flags.js';
+import { instructionFlags, unfitFlags } from '@incus/drivers/host/resources/instruction-flags.js';
 import { savesProcesses } from '@incus/drivers/instance/capabilities/process-saving.js';
 import type { MemoryReport } from '../../core/member/internal-calls.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
@@ -87,6 +87,7 @@ export class MemoryObstacles {
 
 function refusalOf(source: MemoryReport | undefined, target: MemoryReport | undefined): string | undefined {
   if (target?.obstacle !== undefined) return `cannot restore containers: ${target.obstacle}`;
-  const missing = source?.cpuFlags.filter((flag) => target?.cpuFlags.includes(flag) === false) ?? [];
-  return missing.length === 0 ? undefined : `has a CPU without ${missing.slice(0, FLAGS_SHOWN).join(', ')}`;
+  if (source === undefined || target === undefined || source.obstacle !== undefined) return undefined;
+  const unfit = Object.entries(unfitFlags(source.cpuFlags, target.cpuFlags)).find(([, flags]) => flags.length > 0);
+  return unfit && `has a different CPU, ${unfit[0]} ${unfit[1].slice(0, FLAGS_SHOWN).join(', ')}`;
 }

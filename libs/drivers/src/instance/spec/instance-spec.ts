@@ -61,6 +61,8 @@ export interface ContainerSpec extends CommonSpec {
   readonly hasOwnLxcfs?: boolean;
   /** Seals its saved state. The daemon sets it to save or to restore one. */
   readonly stateKey?: Uint8Array;
+  /** Those that it keeps on every member. The daemon sets them with the key. */
+  readonly meshAddresses?: readonly string[];
   /** The driver sets it during a start, from `oci.network`. */
   readonly sharedNetwork?: SharedNetwork | undefined;
 }

@@ -1,7 +1,11 @@
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { quote } from '@incus/api/values/go-text.js';
+import { Fault } from '@incus/base/fault.js';
 import { ifPresent } from '../../../host/files/if-present.js';
+import { type ProcessIdentity, signalProcess } from '../../../host/kernel/detached.js';
 import { copyFile, lstat, readFile } from '../../../host/lanes/files.js';
+import { killGroup, watchProgress } from '../../../host/programs/process-group.js';
+import { allEnded } from '../../../host/programs/all-ended.js';
 import { runOk, TRANSFER } from '../../../host/programs/process.js';
 import { cannotSave } from '../../capabilities/process-saving.js';
 import type { ContainerSpec } from '../../spec/instance-spec.js';
@@ -10,19 +14,24 @@ import { cgroupsAtStart } from '../confinement-record.js';
 import { filesOf, type LxcPaths } from '../lxc-start.js';
 import { mountTarget } from '../mount-target.js';
 import type { RunningContainer } from '../running-container.js';
-import { cgroupOptions, commonOptions, withCriu } from './criu-run.js';
+import { cgroupOptions, commonOptions, type HeldCriu, withCriu } from './criu-run.js';
 import { CONSOLE, mountPointsIn, sourcesIn } from './given-mounts.js';
 import { forgetNamespace, profilesObstacle } from './guest-profiles.js';
 import { forgetOuterMasters } from './mount-masters.js';
 import { type Manifest, STATE_VERSION, type StateDirectory } from './state-directory.js';
 import { lastingSession, sessionObstacle } from './state-obstacles.js';
 import { termsOf } from './state-terms.js';
+import { saveConnections } from './tracked-connections.js';
 
 /** The guest has mapped or opened them, and a start would write them anew. */
 export const KEPT_FILES = ['init', 'hosts', 'hostname', 'resolvConf'] as const;
 
 /** Deleted files that are still open are part of the state, and the volume's quota bounds them. */
 const DUMP_OPTIONS = ['--skip-in-flight', '--ghost-limit', '1G', '--timeout', '30'];
+
+const STALL_MS = 300_000;
+/** The size of a sparse file is not bounded by its tmpfs. */
+const KEPT_BYTES_MAX = 16 * 1024 ** 2;
 
 export interface Dump {
   readonly criu: string;
@@ -54,8 +63,9 @@ export async function dumpContainer(paths: LxcPaths, dump: Dump): Promise<void> 
   ] as const;
   try {
     await state.create();
-    await withCriu({ command, dir: files.dir, log, steps: ['post-dump'], failure: 'CRIU failed to save the container' }, async (run) => {
-      await run.nextStep();
+    const job = { command, dir: files.dir, log, steps: ['post-dump'], state: state.path, failure: 'CRIU failed to save the container' };
+    await withCriu(job, async (run) => {
+      await untilDumped(run, init);
       await complete(paths, dump, manifest);
       await dump.whileHeld();
       run.release();
@@ -64,6 +74,23 @@ export async function dumpContainer(paths: LxcPaths, dump: Dump): Promise<void> 
   } catch (error) {
     await state.remove();
     throw error;
+  }
+}
+
+/** A guest that CRIU has left half way is damaged, so it ends with a CRIU that hangs. */
+async function untilDumped(run: HeldCriu, init: ProcessIdentity): Promise<void> {
+  let hangs = false;
+  const unwatch = watchProgress(run.pid, STALL_MS, () => {
+    hangs = true;
+    signalProcess(init, 'SIGKILL');
+    killGroup(run.pid);
+  });
+  try {
+    await run.nextStep();
+  } catch (error) {
+    throw hangs ? new Fault('internal', 'CRIU hung while it saved the container. Both were killed', {}, { cause: error }) : error;
+  } finally {
+    unwatch();
   }
 }
 
@@ -101,8 +128,13 @@ async function complete(paths: LxcPaths, { spec, container, state }: Dump, manif
   for (const [index, point] of manifest.archived.entries())
     await runOk([paths.sidecarPath, 'tmpfs-archive', String(pid), startTicks, 'save', point, state.archive(index)], TRANSFER);
   const application = applicationFilesOf(paths, spec.key);
-  for (const name of KEPT_FILES) await ifPresent(copyFile(application[name], state.file(name)));
-  await forgetOuterMasters(state.images);
-  await forgetNamespace(state.images);
+  const keep = async (name: (typeof KEPT_FILES)[number]): Promise<void> => {
+    const size = (await ifPresent(lstat(application[name])))?.size;
+    if (size === undefined) return;
+    if (size > KEPT_BYTES_MAX) throw cannotSave(`its file ${quote(basename(application[name]))} is too large`);
+    await copyFile(application[name], state.file(name));
+  };
+  const steps = [forgetOuterMasters(state.images), forgetNamespace(state.images), saveConnections(paths.sidecarPath, spec, state)];
+  await allEnded([...steps, ...KEPT_FILES.map(keep)]);
   await state.seal(manifest);
 }

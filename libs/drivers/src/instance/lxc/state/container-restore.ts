@@ -3,10 +3,11 @@ import { quote } from '@incus/api/values/go-text.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { deviceNumber } from '../../../host/device-number.js';
 import { ifPresent } from '../../../host/files/if-present.js';
-import { containerGroups, type ContainerGroups, writeGroup } from '../../../host/kernel/cgroup.js';
+import { chargedGroups, containerGroups, type ContainerGroups, writeGroup } from '../../../host/kernel/cgroup.js';
 import { inspectProcess, type ProcessIdentity, signalProcess } from '../../../host/kernel/detached.js';
 import { existsSync } from '../../../host/lanes/blocking.js';
 import { chmod, chown, lstat, readFile, rm, writeFile } from '../../../host/lanes/files.js';
+import { allEnded } from '../../../host/programs/all-ended.js';
 import { runOk, TRANSFER } from '../../../host/programs/process.js';
 import { requireLease } from '../../lease/member-lease.js';
 import { readRunRecord, type RunRecord, writeRunRecord } from '../../run-record.js';
@@ -27,12 +28,14 @@ import { delegateGroups, requireConfinedLike, setSysctls } from './restored-conf
 import { prepareStandIn, statusPipeOf } from './stand-in.js';
 import type { Manifest, StateDirectory } from './state-directory.js';
 import { requireSameTerms, termsOf } from './state-terms.js';
+import { loadConnections } from './tracked-connections.js';
 
 /** It is in the run directory while the recorded first process is the stand-in. */
 const MARK = 'restoring';
 const PTS_MAJOR = 136;
-/** Once the memory is back, CRIU sets the credentials and the label. If the first process fails at that, CRIU waits for ever. */
-const CREDENTIALS_MS = 60_000;
+/** CRIU may wait for ever, as when the first process cannot take its label. Reading the memory adds to this time. */
+const STEP_MS = 120_000;
+const SLOWEST_BYTES_PER_MS = 2_000;
 
 /** Whether a daemon has died during a restore, before the guest could run. */
 export const wasRestoring = (paths: LxcPaths, key: string): boolean => existsSync(join(filesOf(paths, key).dir, MARK));
@@ -41,6 +44,8 @@ export interface SavedState {
   readonly criu: string;
   readonly directory: StateDirectory;
   readonly manifest: Manifest;
+  /** The size of its files. */
+  readonly bytes: number;
 }
 
 interface StandIn extends RunRecord {
@@ -81,7 +86,8 @@ export class ContainerRestore {
     const leaveGuest = async (pid: number): Promise<void> => {
       for (const dir of allDirs(groupsOf(host.cgroups, standIn.monitor))) await writeGroup(dir, 'cgroup.procs', String(pid));
     };
-    await Promise.all([this.returnFiles(standIn, sourceOf), leaveGuest(standIn.init.pid), this.queueToGuest('add')]);
+    const returned = this.returnFiles(standIn, sourceOf, chargedGroups(host.cgroups, standIn.groups));
+    await allEnded([returned, leaveGuest(standIn.init.pid), this.queueToGuest('add')]);
     const log = join(dirname(this.files.logFile), 'criu-restore.log');
     const command = this.command(standIn, [...this.saved.manifest.mounts.map(sourceOf), staged.rootfsPath], log);
     const job = {
@@ -91,19 +97,19 @@ export class ContainerRestore {
       steps: ['post-restore', 'pre-resume', 'post-resume'],
       failure: 'CRIU failed to restore the container',
     };
-    const cancel = (): void => void signalProcess(standIn.init, 'SIGKILL');
     await withCriu(job, async (run) => {
-      signal.addEventListener('abort', cancel);
-      const pid = await run
-        .nextStep()
-        .then(() => {
-          const timer = setTimeout(cancel, CREDENTIALS_MS);
-          return run.nextStep().finally(() => clearTimeout(timer));
-        })
-        .finally(() => signal.removeEventListener('abort', cancel));
+      const nextStep = (limitMs: number): Promise<number> => {
+        const timer = setTimeout(() => signalProcess(standIn.init, 'SIGKILL'), limitMs);
+        return run.nextStep().finally(() => clearTimeout(timer));
+      };
+      const pid = await nextStep(STEP_MS + this.saved.bytes / SLOWEST_BYTES_PER_MS);
+      // Up to here a failure leaves the connections open, and the state as it was.
+      const loaded = loadConnections(this.paths.sidecarPath, this.spec, this.saved.directory);
+      await allEnded([loaded, setSysctls(config, pid, this.spec.privileged), delegateGroups(standIn.groups), leaveGuest(run.pid)]);
       signal.throwIfAborted();
+      this.requireLease();
+      await nextStep(STEP_MS);
       await requireConfinedLike(standIn.init.pid, pid, standIn.groups);
-      await Promise.all([setSysctls(config, pid, this.spec.privileged), delegateGroups(standIn.groups), leaveGuest(run.pid)]);
       await this.takeOver(standIn, pid);
       await run.nextStep();
       run.release();
@@ -119,11 +125,11 @@ export class ContainerRestore {
   }
 
   /** Gives the files that the start has made anew what the guest had in them. */
-  private async returnFiles({ init, console }: StandIn, sourceOf: (point: string) => string): Promise<void> {
+  private async returnFiles({ init, console }: StandIn, sourceOf: (point: string) => string, groups: readonly string[]): Promise<void> {
     const { directory, manifest } = this.saved;
     const task = [String(init.pid), init.startTicks];
     for (const [index, point] of manifest.archived.entries())
-      await runOk([this.paths.sidecarPath, 'tmpfs-archive', ...task, 'load', sourceOf(point), directory.archive(index)], TRANSFER);
+      await runOk([this.paths.sidecarPath, 'tmpfs-archive', ...task, 'load', sourceOf(point), directory.archive(index), ...groups], TRANSFER);
     const { application } = this.spec.init;
     if (application === undefined) return;
     const files = applicationFilesOf(this.paths, this.spec.key);
@@ -167,17 +173,21 @@ export class ContainerRestore {
 
   /** From here on the restored process is the container's first, for the fence too. */
   private async takeOver({ monitor }: StandIn, pid: number): Promise<void> {
-    const { key, leaseEpoch, init: program } = this.spec;
+    const { key, init: program } = this.spec;
     const init: ProcessIdentity | undefined = inspectProcess(pid);
     if (init === undefined) throw new Fault('internal', 'The restored container has ended');
     passConfinementTo(this.files.dir, init);
     writeRunRecord(this.paths.runDir, key, init, monitor);
     if (program.application !== undefined) await startDhcpClient(this.paths.sidecarPath, applicationFilesOf(this.paths, key), pid);
     // A member that fences itself looks for the record only once.
-    if (leaseEpoch !== undefined) requireLease(this.paths.runDir, leaseEpoch);
+    this.requireLease();
     await this.queueToGuest('del');
     await this.saved.directory.remove();
     await rm(join(this.files.dir, MARK));
+  }
+
+  private requireLease(): void {
+    if (this.spec.leaseEpoch !== undefined) requireLease(this.paths.runDir, this.spec.leaseEpoch);
   }
 }
 

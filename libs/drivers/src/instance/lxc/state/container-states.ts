@@ -85,7 +85,7 @@ export class ContainerStates {
   }
 
   private async resume(criu: string, spec: ContainerSpec, directory: StateDirectory, signal: AbortSignal): Promise<InstanceHandle> {
-    const saved = { criu, directory, manifest: await directory.open() };
+    const saved = { criu, directory, manifest: await directory.open(), bytes: await directory.bytes() };
     return this.lifecycle.start(spec, signal, new ContainerRestore(this.paths, spec, saved));
   }
 

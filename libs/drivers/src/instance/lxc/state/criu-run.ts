@@ -17,6 +17,8 @@ export interface CriuJob {
   readonly log: string;
   /** The names of CRIU's steps at which it waits, in their order. */
   readonly steps: readonly string[];
+  /** The state that a dump makes. It is no longer valid if a step is refused. */
+  readonly state?: string;
   /** The start of an error message. */
   readonly failure: string;
 }
@@ -64,6 +66,7 @@ export async function withCriu(job: CriuJob, work: (criu: HeldCriu) => Promise<v
       PATH: process.env['PATH'] ?? '/usr/sbin:/usr/bin:/sbin:/bin',
       INCUS_CRIU_DIR: job.dir,
       INCUS_CRIU_STEPS: job.steps.join(' '),
+      ...(job.state !== undefined && { INCUS_CRIU_STATE: job.state }),
     };
     const output = join(job.dir, 'criu.output');
     const { pid, exited } = await startDetached(job.command, output, { env });

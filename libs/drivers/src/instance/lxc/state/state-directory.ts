@@ -13,7 +13,9 @@ import { createReadStream } from '../../../host/lanes/streams.js';
 import type { Terms } from './state-terms.js';
 
 export const STATE_VERSION = 1;
-const [MANIFEST, SEAL, IMAGES] = ['manifest.json', 'seal', 'images'];
+/** criu-step.c knows this name too. */
+export const SEAL = 'seal';
+const [MANIFEST, IMAGES] = ['manifest.json', 'images'];
 /** Only the guest's own memory, which it could write anyway. Reading it would lengthen the pause of a move. */
 const PAGES = /^images\/pages-\d+\.img$/;
 const SEAL_BYTES = 32;
@@ -77,6 +79,12 @@ export class StateDirectory {
     if (manifest.version > STATE_VERSION)
       throw invalid('A newer release has saved this state. Upgrade this server, or start the container with --stateless');
     return manifest;
+  }
+
+  /** The size of CRIU's files. */
+  async bytes(): Promise<number> {
+    const sizes = await Promise.all((await readdir(this.images)).map(async (name) => (await lstat(join(this.images, name))).size));
+    return sizes.reduce((sum, size) => sum + size, 0);
   }
 
   private removal(): ReturnType<typeof change.rm> {
