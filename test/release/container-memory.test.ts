@@ -103,6 +103,35 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
     await site.cycle(guest);
   });
 
+  test('it is not saved while a change waits for its next start', async () => {
+    const guest = await site.launch('test:app');
+    for (const [key, named] of [
+      ['security.syscalls.deny=symlinkat', 'system call filter'],
+      ['security.privileged=true', 'ID map'],
+      ['oci.user=web', 'user'],
+    ] as const) {
+      site.incus(`config set ${guest.name} ${key}`);
+      expect(site.refusal(`stop --stateful ${guest.name}`)).toContain(`only at its next start (${named})`);
+      site.incus(`config unset ${guest.name} ${key.replace(/=.*/, '')}`);
+    }
+    await site.cycle(guest);
+  });
+
+  test('it keeps a raised kernel limit, and the limits of its NIC', async () => {
+    const guest = await site.launch('test:app', 'limits.kernel.rtprio=7', '-d eth0,limits.max=10Mbit');
+    await site.cycle(guest);
+    expect(await guest.shell.ask('ulimit -r')).toBe('7');
+    const hostName = site.state(guest.name).network?.['eth0']?.host_name ?? '';
+    expect(execFileSync('tc', ['class', 'show', 'dev', hostName], { encoding: 'utf8' })).toContain('10Mbit');
+  });
+
+  test('a sparse /etc/hostname is not copied', async () => {
+    const guest = await site.launch('test:app');
+    await guest.shell.ask('truncate -s 1G /etc/hostname');
+    expect(site.refusal(`stop --stateful ${guest.name}`)).toContain('"hostname" is too large');
+    await expectUndisturbed(guest);
+  });
+
   test('health checks, a proxy device, egress rules and a pause work afterwards', async () => {
     const checks = ['healthcheck.command=["test","-e","/tmp/well"]', 'healthcheck.interval=200ms', 'healthcheck.retries=1'];
     const guest = await site.launch('test:app', 'egress.allow=good.test');
@@ -116,8 +145,7 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
     await eventually(() => site.state(name).x_health?.status === 'unhealthy', 'a failed check');
     await shell.ask('touch /tmp/well');
     await eventually(() => site.state(name).x_health?.status === 'healthy', 'a passed check');
-    expect(await shell.ask('wget -qO- -T5 http://good.test/')).toBe('good.test');
-    expect(await shell.ask('wget -qO- -T5 http://other.test/')).toMatch(/^wget: /);
+    expect([site.fetchFrom(name, 'good.test'), site.fetchFrom(name, 'other.test')]).toEqual(['good.test', '']);
     site.incus(`pause ${name}`);
     expect(site.refusal(`stop --stateful ${name}`)).toContain('paused');
     site.incus(`resume ${name}`);
@@ -224,7 +252,7 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
   });
 
   test('a dump that fills the root disk fails, and the container runs on', async () => {
-    const source = site.directory('small');
+    const source = site.directory('small', 'outside');
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=16m,mode=711', 'small', source]);
     site.incus(`storage create small dir source=${source}`);
     const guest = await site.launch('system', '--storage=small');
@@ -302,7 +330,7 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
 
   test('an import has no memory', () => expectArrivesWithoutMemory('export % $DIR/%.tar.gz', 'delete %', 'import $DIR/%.tar.gz'));
 
-  test('a copy has no memory', () => expectArrivesWithoutMemory('copy % copy', 'delete %', 'rename copy %'));
+  test('a copy has no memory', () => expectArrivesWithoutMemory('copy --stateless % copy', 'delete %', 'rename copy %'));
 
   testUnless(lacks('restic'))('a backup has no memory', () => {
     writeFileSync(join(site.daemon.dir, 'password'), 'a password for the test');
@@ -317,6 +345,17 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
     await site.daemon.launch();
     await expectUndisturbed(guest);
     await site.cycle(guest);
+  });
+
+  test('a container runs on after a dump only when the state has lost its seal', async () => {
+    const guest = await site.launch('test:app');
+    const seal = join(site.statePath(guest.name), 'seal');
+    await site.heldAt('network-lock', `stop --stateful ${guest.name}`, async () => {
+      writeFileSync(seal, '');
+      await site.daemon.crash();
+    });
+    await guest.shell.ask('true');
+    expect(existsSync(seal)).toBe(false);
   });
 
   test.each(['pre-restore', 'post-restore', 'pre-resume', 'post-resume'])(

@@ -84,6 +84,8 @@ export interface MemoryReport {
   /** Of the member itself. */
   readonly obstacle?: string | undefined;
   readonly cpuFlags: readonly string[];
+  /** The IDs that its containers have by default, as a text to compare. */
+  readonly idmap?: string;
   /** By the ID of a running container. */
   readonly containers: Readonly<Record<string, string | undefined>>;
 }

@@ -42,7 +42,8 @@ export class MemoryObstacles {
   async report(ids: readonly number[]): Promise<MemoryReport> {
     const driver = this.runtime.allDrivers.find(savesProcesses);
     if (driver === undefined) return { obstacle: 'its driver cannot save containers', cpuFlags: [], containers: {} };
-    const obstacle = await driver.hostStateObstacle(this.idMaps.of('container', {}));
+    const idmap = this.idMaps.of('container', {});
+    const obstacle = await driver.hostStateObstacle(idmap);
     const containers: Record<string, string | undefined> = {};
     const examine = async (instance: InstanceRecord): Promise<void> => {
       const spec = await runningSpec(this.runtime, this.specs, instance);
@@ -50,7 +51,7 @@ export class MemoryObstacles {
     };
     const records = this.store.readNow((view) => ids.flatMap((id) => (this.runtime.isRunning(id) && findInstanceById(view, id)) || []));
     await Promise.all(records.map((one) => examine(one).catch((error: unknown) => (containers[one.id] = messageOf(error)))));
-    return { obstacle, cpuFlags: instructionFlags(), containers };
+    return { obstacle, cpuFlags: instructionFlags(), idmap: JSON.stringify(idmap), containers };
   }
 
   /** Asks each member once. @returns By the ID of each container. */
@@ -88,6 +89,7 @@ export class MemoryObstacles {
 function refusalOf(source: MemoryReport | undefined, target: MemoryReport | undefined): string | undefined {
   if (target?.obstacle !== undefined) return `cannot restore containers: ${target.obstacle}`;
   if (source === undefined || target === undefined || source.obstacle !== undefined) return undefined;
+  if (source.idmap !== target.idmap) return 'has different ID ranges in /etc/subuid or /etc/subgid';
   const unfit = Object.entries(unfitFlags(source.cpuFlags, target.cpuFlags)).find(([, flags]) => flags.length > 0);
   return unfit && `has a different CPU, ${unfit[0]} ${unfit[1].slice(0, FLAGS_SHOWN).join(', ')}`;
 }

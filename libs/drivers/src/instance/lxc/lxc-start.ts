@@ -20,6 +20,7 @@ import { OutputLog, outputLimits } from './output-log.js';
 import { asksForFilter, seccompProfile } from './seccomp-profile.js';
 import { type ApplicationFiles, applicationFilesOf } from './application-files.js';
 import { dhcpCommand, dhcpComplaint, saveDhcpCommand } from './application-network.js';
+import { START_TERMS } from './state/state-terms.js';
 
 export interface LxcPaths {
   /** INCUS_DIR/run: a directory per instance with its configuration and run files. */
@@ -190,7 +191,7 @@ async function prepareFiles(paths: LxcPaths, facts: HostFacts, spec: ContainerSp
   await prepareLogs(paths, files, spec);
   // Files of the previous run must not be mistaken for those of this run.
   const stale = [
-    ...['init', 'confinement', ...FENCE_MARKS, 'leased', 'intercept.socket', 'output.pid', BPFFS_ERRORS].map(
+    ...['init', 'confinement', ...FENCE_MARKS, 'leased', 'intercept.socket', 'output.pid', BPFFS_ERRORS, START_TERMS].map(
       (name) => `${files.dir}/${name}`,
     ),
     ...[files.filterCache, files.interceptPolicy, files.interceptRecord, files.datasets],

@@ -94,6 +94,7 @@ import type { StateKeeping } from '../capabilities/state-keeping.js';
 import type { IdRange } from '../spec/id-range.js';
 import { type ContainerRestore, wasRestoring } from './state/container-restore.js';
 import { ContainerStates } from './state/container-states.js';
+import { recordStartTerms } from './state/state-terms.js';
 
 /** A dump cannot be interrupted, so a cancel takes effect at its end. */
 const unlessAborted = (signal: AbortSignal, work: () => Promise<void>) => (): Promise<void> => {
@@ -241,6 +242,7 @@ export class LxcDriver
       const mounts = await withStartMounts(this.paths, { ...spec, sharedNetwork }, async (staged) => {
         await withStartAdditions(this.paths, confined, staged, async (host) => {
           await startContainer(this.paths, host, staged, { ...grants, standIn: restore && ((input) => restore.standIn(input)) });
+          await recordStartTerms(spec, filesOf(this.paths, spec.key));
           await restore?.resume(host, staged, signal);
         });
         return staged.mounts;

@@ -8,7 +8,7 @@ import type { InstanceHandle, InstanceRef } from '../../driver.js';
 import type { IdRange } from '../../spec/id-range.js';
 import type { ContainerSpec } from '../../spec/instance-spec.js';
 import { INIT_PATH } from '../application-files.js';
-import type { LxcPaths } from '../lxc-start.js';
+import { filesOf, type LxcPaths } from '../lxc-start.js';
 import type { RunningContainer } from '../running-container.js';
 import type { RunningContainers } from '../running-containers.js';
 import { type Dump, dumpContainer } from './container-dump.js';
@@ -16,6 +16,7 @@ import { ContainerRestore } from './container-restore.js';
 import { type ChosenCriu, CriuChoice } from './criu-choice.js';
 import { StateDirectory } from './state-directory.js';
 import { guestObstacle, settingObstacle } from './state-obstacles.js';
+import { pendingChanges } from './state-terms.js';
 
 /** No instance can have this key. */
 const TRIAL_KEY = '_criu-trial';
@@ -53,7 +54,8 @@ export class ContainerStates {
   async obstacle(spec: ContainerSpec): Promise<string | undefined> {
     const container = await this.running.require(spec);
     if (await this.lifecycle.isFrozen(spec)) return 'it is paused. Resume it first';
-    return settingObstacle(spec) ?? (await this.criu(spec.idmap)).obstacle ?? guestObstacle(spec, container);
+    const ofSettings = settingObstacle(spec) ?? pendingChanges(spec, filesOf(this.paths, spec.key));
+    return ofSettings ?? (await this.criu(spec.idmap)).obstacle ?? guestObstacle(spec, container);
   }
 
   /** Commands that begin meanwhile wait for its end. */

@@ -45,8 +45,6 @@ function mountObstacle(mount: MountSpec): string | undefined {
 
 export async function guestObstacle(spec: ContainerSpec, container: RunningContainer): Promise<string | undefined> {
   const { pid } = container.record.init;
-  if (container.helpers.intercept !== undefined) return 'it was started with security.syscalls.intercept.*. Restart it';
-  if (container.hasFormerMounts) return 'an earlier release has started it. Restart it';
   const processes = await guestProcesses(container.groups);
   if (processes.some((one) => one.pid === pid && one.name === 'systemd'))
     return 'it runs systemd, whose services have namespaces of their own';

@@ -1,8 +1,10 @@
 /** What a saved state has built in. CRIU restores it from the state, so a container resumes only while its configuration still asks for it. */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import { readSmallFile } from '../../../host/files/if-present.js';
+import { writeFile } from '../../../host/lanes/files.js';
 import type { ContainerSpec } from '../../spec/instance-spec.js';
 import { parseRawLxc } from '../lxc-config.js';
 import type { InstanceFiles } from '../lxc-start.js';
@@ -10,36 +12,62 @@ import type { InstanceFiles } from '../lxc-start.js';
 /** Digests, by the name that an error shows. The names are part of the stored format. */
 export type Terms = Readonly<Record<string, string>>;
 
-/**
- * The confinement comes from the files of the container's start, because a changed key of a running container takes effect only at the next.
- * @param spec As the daemon has given it.
- */
+export const START_TERMS = 'terms.json';
+
+function digests(terms: Readonly<Record<string, unknown>>): Terms {
+  const digest = (value: unknown): string => createHash('sha256').update(JSON.stringify(value)).digest('hex');
+  return Object.fromEntries(Object.entries(terms).map(([name, value]) => [name, digest(value)]));
+}
+
+/** A change of these takes effect only at the next start. */
+function startTerms({ config, idmap, init: { application }, rootReadonly, rootOptions = [] }: ContainerSpec): Terms {
+  const keys = (pattern: RegExp): string[] =>
+    Object.keys(config)
+      .filter((key) => pattern.test(key) && config[key] !== '')
+      .sort()
+      .map((key) => `${key}=${config[key]}`);
+  return digests({
+    'ID map': [idmap.map((range) => Object.entries(range).sort()), isTrue(config['security.privileged']), keys(/^raw\.idmap$/)],
+    user: [application?.uid, application?.gid, application?.groups],
+    capabilities: [application?.capabilities, application?.noNewPrivileges === true],
+    'system call filter': keys(/^(raw\.seccomp$|security\.syscalls\.)/),
+    'kernel limits': keys(/^limits\.kernel\./),
+    nesting: isTrue(config['security.nesting']),
+    'raw.lxc': keys(/^raw\.lxc$/),
+    'root disk options': [rootReadonly, rootOptions, application?.readonlyRoot === true],
+  });
+}
+
+/** @param spec As the daemon has given it for the start. */
+export const recordStartTerms = (spec: ContainerSpec, { dir }: InstanceFiles): Promise<void> =>
+  writeFile(join(dir, START_TERMS), JSON.stringify(startTerms(spec)), { mode: 0o600 });
+
+const changedTerms = (saved: Terms, now: Terms): string[] => Object.keys(saved).filter((name) => saved[name] !== now[name]);
+
+/** Why the container could not resume as it is configured now. */
+export function pendingChanges(spec: ContainerSpec, { dir }: InstanceFiles): string | undefined {
+  const recorded = readSmallFile(join(dir, START_TERMS));
+  if (!recorded) return 'an earlier release has started it. Restart it';
+  const changed = changedTerms(JSON.parse(recorded) as Terms, startTerms(spec));
+  return changed.length === 0 ? undefined : `a change takes effect only at its next start (${changed.join(', ')}). Restart it`;
+}
+
+/** Call it when the files of the start are written. @param spec As the daemon has given it. */
 export function termsOf(spec: ContainerSpec, files: InstanceFiles): Terms {
   const lines = parseRawLxc(readSmallFile(files.config) ?? '');
-  const keys = (pattern: RegExp): unknown[] => lines.filter(([key]) => pattern.test(key));
-  const terms = {
+  const others = digests({
     UUID: spec.uuid,
-    'ID map': keys(/^lxc\.idmap$/),
-    capabilities: [keys(/^lxc\.cap\./), readSmallFile(join(files.dir, 'confinement.limits'))],
-    'system call filter': keys(/^lxc\.seccomp\.profile$/).length === 0 ? '' : readSmallFile(files.seccompProfile ?? ''),
     // CRIU can neither give a label to a process that had none, nor restore one without AppArmor.
     'use of AppArmor': lines.some(([key, value]) => key === 'lxc.apparmor.profile' && value !== 'unconfined'),
-    'kernel limits': keys(/^lxc\.prlimit\./),
-    nesting: lines.some(([, value]) => value.includes(' dev/.lxc/proc ')),
-    'root disk options': [spec.rootReadonly, spec.rootOptions ?? []],
     disks: spec.mounts.map(({ target, readonly, options }) => JSON.stringify([target, readonly, options])).sort(),
     NICs: spec.nics.map(({ name, hwaddr }) => `${name} ${hwaddr}`).sort(),
-  };
-  const digest = (value: unknown): string =>
-    createHash('sha256')
-      .update(JSON.stringify(value ?? ''))
-      .digest('hex');
-  return Object.fromEntries(Object.entries(terms).map(([name, value]) => [name, digest(value)]));
+  });
+  return { ...startTerms(spec), ...others };
 }
 
 /** @throws Fault `invalid` */
 export function requireSameTerms(saved: Terms, now: Terms): void {
-  const changed = Object.keys(saved).filter((name) => saved[name] !== now[name]);
+  const changed = changedTerms(saved, now);
   if (changed.length > 0)
     throw invalid(
       `The saved state does not fit the container any more. Changed: ${changed.join(', ')}. Undo that, or start it with --stateless`,
