@@ -14,6 +14,8 @@ import { ServerController } from './server.controller.js';
 import { ServerService } from './server.service.js';
 import { SqlService } from './sql.service.js';
 import { DiskWatch } from './disk-watch.js';
+import { IdMaps } from '../instances/id-maps/id-maps.js';
+import { CriuProbe } from './doctor/criu-probe.js';
 import { DoctorController } from './doctor/doctor.controller.js';
 import { DoctorService } from './doctor/doctor.service.js';
 import { ServerConfigService } from './server-config.service.js';
@@ -31,6 +33,8 @@ import { HostDisksService } from './host/host-disks.service.js';
   providers: [
     DiskWatch,
     DoctorService,
+    CriuProbe,
+    IdMaps,
     HostDisksService,
     ServerService,
     ServerConfigService,

@@ -11,6 +11,6 @@ export class DoctorController {
   @Get()
   async get(@QueryOf query: URLSearchParams): Promise<Reply> {
     const name = query.get('check');
-    return sync(await (name ? this.doctor.check(name) : this.doctor.checks()));
+    return sync(await (name ? this.doctor.check(name) : this.doctor.checks({ withTrial: true })));
   }
 }

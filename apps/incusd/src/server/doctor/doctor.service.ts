@@ -18,6 +18,7 @@ import { StorageFacts } from '../../storage/pools/storage-facts.port.js';
 import { StoreOf } from '../../core/store.port.js';
 import { backupProbes } from './backup-probes.js';
 import { containerProbes } from './container-probes.js';
+import { CRIU_CHECK, CriuProbe } from './criu-probe.js';
 import { leaseProbes } from './lease-probes.js';
 import { networkProbes } from './network-probes.js';
 import { containerSettingProbes, formerDefaultProbes, networkSettingProbes, vmSettingProbes } from './setting-probes.js';
@@ -52,10 +53,12 @@ export class DoctorService {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(FirewallsReconciler) private readonly firewalls: FirewallsReconciler,
     @StorageFacts private readonly storage: StorageFacts,
+    @Inject(CriuProbe) private readonly criu: CriuProbe,
   ) {}
 
-  checks(): Promise<HostCheck[]> {
-    return this.run(networkProbes(this.firewalls));
+  /** @param withTrial Also tries CRIU, which starts a container. */
+  checks({ withTrial = false } = {}): Promise<HostCheck[]> {
+    return this.run(networkProbes(this.firewalls), withTrial);
   }
 
   /**
@@ -73,18 +76,19 @@ export class DoctorService {
     return this.last?.problems;
   }
 
-  private async run(ofNetworks: Probes): Promise<HostCheck[]> {
-    const checks = this.thisMember.isWitness ? AREAS.map((area) => ({ area, ...NOT_NEEDED })) : await this.probe(ofNetworks);
+  private async run(ofNetworks: Probes, withTrial = false): Promise<HostCheck[]> {
+    const checks = this.thisMember.isWitness ? AREAS.map((area) => ({ area, ...NOT_NEEDED })) : await this.probe(ofNetworks, withTrial);
     this.last = { problems: checks.filter(({ name, status }) => status !== 'ok' && name !== WATCHED), atMs: performance.now() };
     return checks;
   }
 
-  private async probe(ofNetworks: Probes): Promise<HostCheck[]> {
+  private async probe(ofNetworks: Probes, withTrial: boolean): Promise<HostCheck[]> {
     const namesOf = (drivers: readonly { readonly name: string }[]): string[] => drivers.map(({ name }) => name);
     const server = serverConfigNow(this.store);
     const own = this.store.readNow((view) => listInstancesOfMember(view, this.thisMember.id));
     const areas = await Promise.all([
       runProbes('containers', { ...containerProbes(this.settings.paths), ...containerSettingProbes(server, own) }),
+      runProbes('containers', this.criu.probes(own, withTrial)),
       runProbes('containers', formerDefaultProbes(globalConfigNow(this.store))),
       this.machineChecks(own.filter(({ type }) => type === 'virtual-machine')),
       runProbes('vms', vmSettingProbes(server)),
@@ -100,7 +104,8 @@ export class DoctorService {
   /** A check of the networks runs alone, which takes a fraction of the time. @throws Fault `not-found` */
   async check(name: string): Promise<HostCheck[]> {
     const probes = Object.entries(networkProbes(this.firewalls)).filter(([own]) => own === name);
-    const found = probes.length > 0 ? await runProbes('networks', Object.fromEntries(probes)) : await this.checks();
+    const found =
+      probes.length > 0 ? await runProbes('networks', Object.fromEntries(probes)) : await this.checks({ withTrial: name === CRIU_CHECK });
     if (!found.some((one) => one.name === name)) throw notFound(`This server has no check ${quote(name)}`);
     return found.filter((one) => one.name === name);
   }

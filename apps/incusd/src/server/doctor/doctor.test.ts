@@ -1,10 +1,13 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { HostCheck } from '@incus/api/host/doctor.js';
+import type { ProcessSaving } from '@incus/drivers/instance/capabilities/process-saving.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { judgeSubordinateIds } from './container-probes.js';
+import { DoctorService } from './doctor.service.js';
 
 const PATH = process.env['PATH'];
 let slice: DaemonSlice;
@@ -48,6 +51,45 @@ test('the tools for NVIDIA, lxcfs and TPM certificates are required once a setti
   await slice.ok('PATCH', '/1.0', { config });
   const failed = (await slice.ok<HostCheck[]>('GET', '/1.0/x-doctor')).filter(({ status }) => status === 'error');
   expect(failed.map(({ name }) => name)).toEqual(expect.arrayContaining(['nvidia', 'lxcfs', 'swtpm-tools']));
+});
+
+describe('CRIU', () => {
+  let obstacle: string | undefined = 'CRIU is not installed. Install the package incus-ts-criu';
+  let trials = 0;
+  const withoutTrial = async (): Promise<HostCheck | undefined> =>
+    (await slice.get(DoctorService).checks()).find(({ name }) => name === 'criu');
+
+  beforeAll(() => {
+    const saving: ProcessSaving = {
+      hostStateObstacle: async () => {
+        trials++;
+        return obstacle;
+      },
+      stateObstacle: async () => undefined,
+    };
+    Object.assign(slice.get(InstanceRuntime).driver('container'), saving);
+  });
+
+  test('is tried only when a user asks for that check', async () => {
+    expect(await withoutTrial()).toBeUndefined();
+    await slice.ok('GET', '/1.0/x-doctor?check=sandbox');
+    expect(trials).toBe(0);
+    await slice.ok('GET', '/1.0/x-doctor?check=criu');
+    expect(trials).toBe(1);
+  });
+
+  test('is required once a container has migration.stateful, and health keeps the result of the last trial', async () => {
+    const config = { 'migration.stateful': 'true' };
+    await slice.ok('PATCH', '/1.0/instances/vm', { config });
+    expect(await check('criu')).toMatchObject({ status: 'ok', detail: expect.stringContaining('Not needed') });
+    await slice.ok('PATCH', '/1.0/instances/cuda', { config });
+    const failed = { status: 'error', advice: 'Install the package incus-ts-criu' };
+    expect(await check('criu')).toMatchObject(failed);
+    obstacle = undefined;
+    expect(await withoutTrial()).toMatchObject(failed);
+    expect(await slice.get(DoctorService).recentProblems(0)).toContainEqual(expect.objectContaining(failed));
+    expect(await check('criu')).toMatchObject({ status: 'ok', detail: 'CRIU has saved and restored a container' });
+  });
 });
 
 test('HAProxy is required once there is an egress list', async () => {
