@@ -7,6 +7,7 @@ test.each([
   ['Volume "a" exists. Choose a new name with --device data,source=NAME', 'Volume "a" exists. Choose a new name'],
   ['It has services. Use --in-place, or take it down', 'It has services. Take it down'],
   ['web: It cannot move. Use --stateless\ndb: It is gone', 'web: It cannot move\ndb: It is gone'],
+  ['It cannot move: it runs systemd. To restart it on the target, use --stateless', 'It cannot move: it runs systemd'],
   ['Copy without them (--instance-only, --volume-only), or delete them', 'Copy without them, or delete them'],
 ])('the advice of %j loses its flag', (message, shown) => expect(withoutFlags(message)).toBe(shown));
 

@@ -8,7 +8,7 @@ export const withLocalTimes = (message: string): string => replaceTimes(message,
 const hasFlag = (text: string): boolean => /[ (]--[a-z]/.test(text.replace(/"[^"]*"/g, ''));
 
 const ADVICE =
-  /^(Add|An administrator|Apply|Choose|Export|For|Give|If|Import|Its volumes|Leave|Let|Log in|Make|Move|Name|Remove|Rename|Restore|Run|Set|Stop|Take|Unmount|Use|Wait|With)\b/;
+  /^(Add|An administrator|Apply|Choose|Export|For|Give|If|Import|Its volumes|Leave|Let|Log in|Make|Move|Name|Remove|Rename|Restore|Run|Set|Stop|Take|To restart|Unmount|Use|Wait|With)\b/;
 
 function withoutFlag(sentence: string, index: number): string {
   const text = sentence.replace(/ \(--[a-z][a-z, -]*\)/g, '');

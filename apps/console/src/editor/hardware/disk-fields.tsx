@@ -138,7 +138,7 @@ export function VolumeFields(props: DeviceFieldsProps): ReactNode {
           hint={
             isShared
               ? 'Not possible in a shared pool: the volume has its own snapshots, and outlives the instance.'
-              : 'It is snapshotted, copied, moved and deleted with the instance. That rules out live migration.'
+              : 'It is snapshotted, copied, moved and deleted with the instance. That rules out live migration of a VM.'
           }
           disabled={isShared}
           value={device['dependent'] === 'true'}

@@ -59,7 +59,7 @@ function Restore({ name }: { readonly name: string }): ReactNode {
     >
       <p>
         {name} starts its networks and the instances that stayed, and takes back those that an evacuation moved away. They restart, unless
-        they can migrate live.
+        they can migrate live or keep their memory.
       </p>
     </FormDialog>
   );

@@ -53,7 +53,8 @@ export function RebootMembers({ first }: { readonly first?: readonly string[] })
         </ul>
       </div>
       <p className="muted">
-        Instances that cannot migrate live are restarted or stopped. The first failure stops the rest. You can close this page.
+        Instances that cannot migrate live or keep their memory are restarted or stopped. The first failure stops the rest. You can close
+        this page.
       </p>
       {members.length < 3 && <Notice tone="warning">A cluster of one or two members has no quorum while its leader is away.</Notice>}
     </FormDialog>

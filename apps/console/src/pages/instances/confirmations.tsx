@@ -35,7 +35,8 @@ export function ConfirmPower({
       command={commandsFor(action.words, instances)}
       onSubmit={(onProgress) => forEachInstance(instances, (instance) => power(instance, action), onProgress)}
     >
-      {action === POWER.hibernate && first && (
+      {action === POWER.hibernate && first?.type === 'container' && <p className="muted">The next start resumes the container.</p>}
+      {action === POWER.hibernate && first?.type === 'virtual-machine' && (
         <p className="muted">
           The next start resumes the VM. It must have been started with hibernation turned on, under{' '}
           <Link to={instancePage(first, 'devices')} onClick={closeDialog}>

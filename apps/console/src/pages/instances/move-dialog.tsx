@@ -9,6 +9,7 @@ import { notify } from '../../api/notifications.js';
 import { type Progress, request } from '../../api/requests.js';
 import { incus, projectFlag } from '../../text/commands.js';
 import { countOf } from '../../text/format.js';
+import { Checkbox } from '../../ui/fields.js';
 import { Loaded, Notice } from '../../ui/notice.js';
 import { PlanDialog } from '../../ui/plan-dialog.js';
 import { forEachInstance } from './bulk.js';
@@ -21,22 +22,26 @@ export const placeOf = ({ location, project, expanded_devices: devices = {} }: I
   project,
 });
 
-/** @returns Nothing for an instance that is there already. */
-function moveOf(instance: Instance, wanted: Destination) {
+/** @param withMemory Concerns only containers. @returns Nothing for an instance that is there already. */
+function moveOf(instance: Instance, wanted: Destination, withMemory: boolean) {
   const from = placeOf(instance);
   const changed = (field: keyof Destination): string => (wanted[field] === from[field] ? '' : wanted[field]);
   const to = { member: changed('member'), pool: changed('pool'), project: changed('project') };
   if (Object.values(to).every((value) => value === '')) return [];
   const { name, project } = instance;
   const runs = instance.status !== 'Stopped';
-  const live = runs && instance.type === 'virtual-machine' && isTrue(instance.expanded_config?.['migration.stateful']) && to.project === '';
+  const isStateful = runs && isTrue(instance.expanded_config?.['migration.stateful']) && to.project === '';
+  const canResume = isStateful && instance.type === 'container' && to.pool === '';
+  const live = instance.type === 'container' ? canResume && withMemory : isStateful;
   // The server stops and starts an instance itself only for a move to another member.
   const restarts = runs && !live && to.member !== '' && to.project === '' && !instance.ephemeral;
   // Only such a move takes the volumes along.
   const refresh = restarts && dependentDisks(instance.devices).length > 0;
   const body = { name, migration: true, live, refresh, pool: to.pool, project: to.project };
   const command = incus('move', name, flagsOf(to), restarts && '--stateless', refresh && '--refresh', projectFlag(project));
-  return [{ name, project, created_at: instance.created_at, body, query: { target: to.member || undefined }, restarts, command }];
+  return [
+    { name, project, created_at: instance.created_at, body, query: { target: to.member || undefined }, restarts, canResume, command },
+  ];
 }
 
 interface MoveProps {
@@ -46,6 +51,7 @@ interface MoveProps {
 
 export function MoveInstances({ instances: names, onMoved }: MoveProps): ReactNode {
   const [to, setTo] = useState(SAME_PLACE);
+  const [withMemory, setWithMemory] = useState(true);
   const query = useQuery({
     queryKey: ['moved', names.map(instanceKey)],
     async queryFn({ signal }) {
@@ -59,7 +65,7 @@ export function MoveInstances({ instances: names, onMoved }: MoveProps): ReactNo
   const places = (query.data ?? []).map(placeOf);
   const common = (field: keyof Destination): string =>
     (new Set(places.map((place) => place[field])).size === 1 && places[0]?.[field]) || '';
-  const moves = (query.data ?? []).flatMap((instance) => moveOf(instance, to));
+  const moves = (query.data ?? []).flatMap((instance) => moveOf(instance, to, withMemory));
   const what = names.length === 1 ? (names[0]?.name ?? '') : countOf(names.length, 'instance');
   const move = async (onProgress: Progress): Promise<void> => {
     const ofOne = moves.length === 1 ? onProgress : undefined;
@@ -72,7 +78,7 @@ export function MoveInstances({ instances: names, onMoved }: MoveProps): ReactNo
     notify(`Moved ${names.length === 1 ? what : countOf(moves.length, 'instance')}`);
     onMoved?.(to);
   };
-  const live = moves.filter(({ body }) => body.live).map(({ name }) => name);
+  const live = moves.filter(({ body, canResume }) => body.live && !canResume).map(({ name }) => name);
   return (
     <PlanDialog
       title={`Move ${what}`}
@@ -90,6 +96,14 @@ export function MoveInstances({ instances: names, onMoved }: MoveProps): ReactNo
           />
         )}
       </Loaded>
+      {moves.some(({ canResume }) => canResume) && (
+        <Checkbox
+          label="Keep the memory of containers"
+          hint="They pause, and resume on the new member. Otherwise they restart."
+          value={withMemory}
+          onChange={setWithMemory}
+        />
+      )}
       {live.length > 0 && <Notice>These keep running during the move (live migration): {live.join(', ')}.</Notice>}
     </PlanDialog>
   );

@@ -17,7 +17,13 @@ export interface InstanceHead extends InstanceName {
   readonly ephemeral: boolean;
   /** It has a saved state. */
   readonly stateful?: boolean;
+  /** The rows of a list lack it. */
+  readonly expanded_config?: Instance['expanded_config'];
 }
+
+/** Few containers can save their memory, so only those that ask for it are offered that. */
+export const offersMemory = ({ type, expanded_config: config }: Pick<InstanceHead, 'type' | 'expanded_config'>): boolean =>
+  type === 'virtual-machine' || isTrue(config?.['migration.stateful']);
 
 /** @param rest Such as `/state`, already escaped. */
 export const instanceUrl = ({ project, name, created_at }: InstanceName, rest = '', query: Query = {}): string =>
@@ -57,7 +63,7 @@ export const POWER = {
   hibernate: {
     label: 'Hibernate',
     icon: Moon,
-    appliesTo: (instance) => isRunning(instance) && instance.type === 'virtual-machine' && !instance.ephemeral,
+    appliesTo: (instance) => isRunning(instance) && offersMemory(instance) && !instance.ephemeral,
     body: { action: 'stop', stateful: true },
     words: ['stop', '--stateful'],
     isConfirmed: true,

@@ -49,7 +49,7 @@ export function HardwareTab({ instance, may }: TabProps): ReactNode {
                 ...limitsOf(instance),
                 Firmware: isVm && FIRMWARE[firmwareOf(config)].label,
                 Guest: isVm && config['image.os'],
-                Hibernation: isVm && (isTrue(config['migration.stateful']) ? 'On' : 'Off'),
+                Hibernation: isTrue(config['migration.stateful']) ? 'On' : 'Off',
                 Autostart: isTrue(autostart) ? 'Always' : isFalse(autostart) ? 'Never' : 'If it was running',
               }}
             />
@@ -76,7 +76,9 @@ function SystemDialog({ instance, member }: { readonly instance: Instance; reado
     'limits.cpu': 'A number, or CPUs of the host such as 0-3.',
     'limits.memory': '',
     'boot.autostart': 'By default it starts if it was running.',
-    ...(isVm && { 'migration.stateful': 'Rules out directories that are shared with the host.' }),
+    'migration.stateful': isVm
+      ? 'Rules out directories that are shared with the host.'
+      : 'Needs CRIU on the server. It does not work with systemd in the container.',
     ...(mayNest && { 'security.nesting': isVm ? 'The guest can run VMs.' : 'For Docker and other containers inside it.' }),
     'security.protection.delete': '',
   };

@@ -12,14 +12,14 @@ import { ConfirmDialog, FormDialog, openDialog, RenameDialog } from '../../../ui
 import { Checkbox, Select, TextField } from '../../../ui/fields.js';
 import { ManualLink } from '../../../ui/link.js';
 import { Menu, type MenuEntry } from '../../../ui/menu.js';
-import { Empty, Loaded } from '../../../ui/notice.js';
+import { Empty, Loaded, Notice } from '../../../ui/notice.js';
 import { Card } from '../../../ui/page.js';
 import { scheduleName } from '../../../ui/pickers.js';
 import { PlanDialog } from '../../../ui/plan-dialog.js';
 import { Table } from '../../../ui/table.js';
 import { Badge, None, Time } from '../../../ui/values.js';
 import { expiryName, SnapshotSchedule } from '../../backups/snapshot-schedule.js';
-import { instanceUrl, isRunning, planOf } from '../power.js';
+import { instanceUrl, isRunning, offersMemory, planOf } from '../power.js';
 import { daysFromNow, EXPIRIES, type TabProps } from './tab.js';
 import { CopyInstance, PublishInstance } from './transfer-dialogs.js';
 import { useAllowed } from '../../../api/restrictions.js';
@@ -147,7 +147,10 @@ function RestoreSnapshot({ instance, snapshot }: { readonly instance: Instance; 
     >
       <p>You will lose all changes to its files and configuration since {formatTime(snapshot.created_at)}.</p>
       {snapshot.stateful && (
-        <Checkbox label="Restore the memory too" hint="The VM then runs on from that moment." value={stateful} onChange={setStateful} />
+        <Checkbox label="Restore the memory too" hint="It then runs on from that moment." value={stateful} onChange={setStateful} />
+      )}
+      {stateful && instance.type === 'container' && (
+        <Notice tone="warning">The container can repeat random numbers that it has used since then, such as keys and tokens.</Notice>
       )}
     </PlanDialog>
   );
@@ -187,8 +190,13 @@ function CreateSnapshot({ instance }: { readonly instance: Instance }): ReactNod
         onChange={setDays}
         options={[{ value: '', label: usual ? `As configured (${usual})` : 'Never' }, ...EXPIRIES]}
       />
-      {instance.type === 'virtual-machine' && isRunning(instance) && (
-        <Checkbox label="Include the memory" hint="The VM needs migration.stateful=true." value={stateful} onChange={setStateful} />
+      {offersMemory(instance) && isRunning(instance) && (
+        <Checkbox
+          label="Include the memory"
+          hint={instance.type === 'container' ? 'The container pauses while it is saved.' : 'The VM needs migration.stateful=true.'}
+          value={stateful}
+          onChange={setStateful}
+        />
       )}
     </FormDialog>
   );

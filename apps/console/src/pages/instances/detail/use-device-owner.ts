@@ -16,7 +16,7 @@ export function useDeviceOwner(instance: Instance): DeviceOwner {
       project,
       type,
       expandedDevices,
-      migratesLive: isClustered && isTrue(config['migration.stateful']),
+      migratesLive: isClustered && type === 'virtual-machine' && isTrue(config['migration.stateful']),
       member: isClustered ? instance.location : undefined,
     },
     command: (verb) => ['config', 'device', verb, projectFlag(project), name],
