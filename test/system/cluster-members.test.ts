@@ -74,7 +74,8 @@ describe('a member that is evacuated', () => {
       'Not implemented: stateful stop',
     );
     expect(cluster.refused(2, 'cluster', 'evacuate', 'm1', '--force', '--action', 'elsewhere')).toContain('Invalid value "elsewhere"');
-    expect(cluster.refused(1, 'config', 'set', 'c1', 'cluster.evacuate=live-migrate')).toContain('Not implemented');
+    cluster.ok(1, 'config', 'set', 'c1', 'cluster.evacuate=live-migrate');
+    expect(cluster.refused(2, 'cluster', 'evacuate', 'm1', '--force')).toContain('without migration.stateful');
     expect(statusOf('m1')).toBe('Online');
     expect(cluster.table(3, 'nsL')).toEqual(['c1,RUNNING,m1']);
     cluster.ok(1, 'delete', '--force', 'c1');

@@ -97,7 +97,7 @@ describe('the evacuation of a member', () => {
     const instances = [instance('runs', { policy: 'stateful-stop' }), instance('idle', { policy: 'stateful-stop', ...stopped })];
     const { unsupported, plans } = plan({ instances });
     expect(unsupported.map(({ instance: { name }, what }) => `${name}: ${what}`)).toEqual([
-      'runs: stateful stop of containers, and of virtual machines without migration.stateful',
+      'runs: stateful stop of instances without migration.stateful',
     ]);
     expect(lines(plans)).toEqual(['idle']);
     expect(plan({ instances, mode: 'live-migrate' }).unsupported).toHaveLength(1);
@@ -157,6 +157,48 @@ describe('a running VM that needs a CPU flag', () => {
     const strict = vm(['m1', 'm2', 'm3'], { policy: 'live-migrate' });
     expect(lines(plan({ instances: [strict] }).plans)).toEqual(['v, live to m2']);
     expect(lines(planRestore({ member: 'm1', here: [], away: [strict] }))).toEqual(['v, live to m1']);
+  });
+});
+
+describe('a container that keeps its memory', () => {
+  const keeper = (changes: Partial<MovableInstance> = {}): MovableInstance => instance('c', { keepsMemory: true, ...changes });
+  const lacking = (...names: string[]): Partial<MovableInstance> => ({
+    cpuRefusals: new Map(names.map((name) => [name, 'has a CPU without avx2'])),
+  });
+  const away = (changes: Partial<MovableInstance>) => plan({ instances: [keeper(changes)] }).plans;
+  const back = (changes: Partial<MovableInstance>) => planRestore({ member: 'm1', here: [], away: [keeper(changes)] });
+  const shortStop = (to: string, reason: string) => [
+    { steps: [{ kind: 'move', to, isRefresh: true }], reason: expect.stringContaining(reason) },
+  ];
+
+  test.each(['auto', 'refresh-migrate', 'live-migrate'] as const)('moves away and back with it under %s', (policy) => {
+    expect(away({ policy })).toMatchObject(shortStop('m2', 'keeps its memory'));
+    expect(back({ policy })).toMatchObject(shortStop('m1', 'keeps its memory'));
+  });
+
+  test('goes to a member that can resume it, or else restarts with the reason', () => {
+    expect(away(lacking('m2'))).toMatchObject(shortStop('m3', 'keeps its memory'));
+    expect(away(lacking('m2', 'm3'))).toMatchObject(shortStop('m2', 'needs a restart: m2 has a CPU without avx2'));
+    expect(back(lacking('m1'))).toMatchObject(shortStop('m1', 'needs a restart: m1 has a CPU without avx2'));
+  });
+
+  test('restarts on any member if its memory cannot be saved', () => {
+    expect(away({ memoryObstacle: 'it runs systemd', ...lacking('m2') })).toMatchObject(
+      shortStop('m2', 'needs a restart: it runs systemd'),
+    );
+  });
+
+  test('restarts under migrate, and stays under stateful-stop', () => {
+    expect(lines([...away({ policy: 'migrate' }), ...back({ policy: 'migrate' })])).toEqual([
+      'c, stop 1000, to m2, start',
+      'c, stop 1000, to m1, start',
+    ]);
+    expect(away({ policy: 'stateful-stop' })).toMatchObject([{ steps: [{ kind: 'stateful-stop' }] }]);
+  });
+
+  test('is not started on the target if it has start protection', () => {
+    const plans = [...away({ isStartProtected: true }), ...back({ isStartProtected: true })];
+    expect(lines(plans)).toEqual(['c, stop 1000, to m2', 'c, stop 1000, to m1']);
   });
 });
 

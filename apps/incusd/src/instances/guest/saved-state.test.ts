@@ -2,6 +2,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import { Fault } from '@incus/base/fault.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { StateKeeping } from '@incus/drivers/instance/capabilities/state-keeping.js';
@@ -38,7 +39,11 @@ beforeAll(async () => {
   const root = { type: 'disk', path: '/', pool: 'pool', size: '16MiB' };
   for (const [name, type] of Object.entries({ c1: 'container', v1: 'virtual-machine' }))
     expect(await result(slice.ask('POST', '/1.0/instances', { name, type, source: { type: 'none' }, devices: { root } }))).toBe('');
-  const driver = slice.get(InstanceRuntime).driver('virtual-machine') as FakeDriver;
+  for (const type of ['container', 'virtual-machine'] as const) addStates(slice.get(InstanceRuntime).driver(type) as FakeDriver);
+});
+afterAll(() => slice.dispose());
+
+function addStates(driver: FakeDriver): void {
   const keeping: StateKeeping = {
     copyState: async (_spec, path, _signal, meanwhile) => {
       writeFileSync(path, 'copied memory');
@@ -61,13 +66,12 @@ beforeAll(async () => {
     },
   };
   Object.assign(driver, keeping);
-});
-afterAll(() => slice.dispose());
+}
 
-test('a stateful stop is refused for containers, and for VMs without migration.stateful', async () => {
-  expect(await setState('c1', 'stop', true)).toBe('Not implemented: stateful stop and start of containers');
-  expect(await setState('v1', 'stop', true)).toBe('Stateful stop requires that the instance has migration.stateful be set to true');
-  expect((await slice.ask('PATCH', '/1.0/instances/c1', { config: { 'migration.stateful': 'true' } })).error).toContain('Not implemented');
+const NEEDS_KEY = 'Stateful stop requires that the instance has migration.stateful be set to true';
+
+test.each(['c1', 'v1'])('a stateful stop of %s is refused without migration.stateful', async (name) => {
+  expect(await setState(name, 'stop', true)).toBe(NEEDS_KEY);
 });
 
 test('the saved state is used by the next start, and only once', async () => {
@@ -180,7 +184,19 @@ test('a stateful stop of all instances fails only for those that cannot save the
   await slice.ok('PATCH', '/1.0/instances/v1', { config: { 'migration.stateful': 'true' } });
   for (const name of ['c1', 'v1']) expect(await setState(name, 'start', false)).toBe('');
   const all = slice.ask('PUT', '/1.0/instances', { state: { action: 'stop', stateful: true } });
-  expect(await result(all)).toBe('c1: Not implemented: stateful stop and start of containers');
+  expect(await result(all)).toBe(`c1: ${NEEDS_KEY}`);
   expect(await v1()).toMatchObject({ status: 'Stopped', stateful: true });
   expect(await slice.ok('GET', '/1.0/instances/c1')).toMatchObject({ status: 'Running' });
+});
+
+test('a running container takes migration.stateful, and the restore of its memory warns of repeated random numbers', async () => {
+  await slice.ok('PATCH', '/1.0/instances/c1', { config: { 'migration.stateful': 'true' } });
+  expect(await result(slice.ask('POST', '/1.0/instances/c1/snapshots', { name: 'full', stateful: true }))).toBe('');
+  const warningOf = async (stateful: boolean): Promise<unknown> => {
+    const answer = await slice.ask('PUT', '/1.0/instances/c1', { restore: 'full', stateful });
+    expect(await slice.outcome(answer)).toBe('');
+    return (await slice.ok<Operation>('GET', answer.operation)).metadata?.['x_warning'];
+  };
+  expect(await warningOf(true)).toContain('can repeat random numbers');
+  expect(await warningOf(false)).toBeUndefined();
 });

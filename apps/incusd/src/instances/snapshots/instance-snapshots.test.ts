@@ -113,7 +113,7 @@ describe('a snapshot', () => {
     expect(await names()).toEqual([]);
   });
 
-  test('is refused if its name is taken, or if it is stateful for a container', async () => {
+  test('is refused if its name is taken, or if it is stateful without migration.stateful', async () => {
     await take({ name: 'x' });
     const outcome = async (post: object): Promise<string> => slice.outcome(await slice.ask('POST', `${C1}/snapshots`, post));
     expect(await slice.ask('POST', `${C1}/snapshots`, { name: 'x' })).toMatchObject({

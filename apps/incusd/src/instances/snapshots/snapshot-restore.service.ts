@@ -64,6 +64,10 @@ export class SnapshotRestoreService {
       await start(request.stateful).catch((error: unknown) => {
         throw faultFrom('The snapshot is restored, but the instance did not start', error);
       });
+      if (request.stateful && plan.instance.type === 'container')
+        caller.warn?.(
+          `Instance ${quote(plan.instance.name)} can repeat random numbers that it has used since the snapshot, such as keys and tokens`,
+        );
     });
   }
 }

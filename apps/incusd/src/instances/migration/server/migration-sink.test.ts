@@ -166,10 +166,10 @@ test('a target that cannot be dialled is refused at once', async () => {
   expect((await ask({ mode: 'carry' })).error).toContain('Mode "carry" not implemented');
 });
 
-test('a VM snapshot stays stateful, except in a restricted project', () => {
+test('a VM snapshot stays stateful, except in a restricted project, and that of a container never does', () => {
   const offer = { ...HEADER, snapshotNames: ['a'], snapshots: [snapshot('a', { stateful: true })] };
   const arrived = (restricted: string): unknown =>
     arrivingSnapshots(offer, 'pool', { type: 'virtual-machine', projectConfig: { restricted } });
   expect([arrived('false'), arrived('true')]).toMatchObject([[{ stateful: true }], [{ stateful: false }]]);
-  expect(() => arrivingSnapshots(offer, 'pool', { type: 'container', projectConfig: {} })).toThrow('CRIU');
+  expect(arrivingSnapshots(offer, 'pool', { type: 'container', projectConfig: {} })).toMatchObject([{ stateful: false }]);
 });
