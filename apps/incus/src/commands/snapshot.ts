@@ -34,7 +34,7 @@ const create = command({
   long: `Create instance snapshots
 
 With --stateful, the snapshot includes the running state: process memory, TCP
-connections and so on.`,
+connections and so on. The instance needs migration.stateful=true.`,
   example: `incus snapshot create u1 snap0
     Create a snapshot of "u1" called "snap0".
 
@@ -134,7 +134,8 @@ const restore = command({
   short: 'Restore instance snapshots',
   long: `Restore instance from snapshots
 
-With --stateful, the running state is restored as well.`,
+With --stateful, the running state is restored as well. A container can then
+repeat random numbers that it has used since the snapshot.`,
   example: `incus snapshot restore u1 snap0
     Restore instance u1 to snapshot snap0`,
   arity: [2, 2],

@@ -423,6 +423,7 @@ export const SUPPORTED: ReadonlySet<string> = new Set([
   'storage_volatile_initial_source',
   'container_syscall_filtering',
   'migration_stateful',
+  'container_migration_stateful',
   'migration_vm_live',
   'virtual-machines',
   'clustering_evacuation_live',

@@ -31,6 +31,7 @@ export function supportedExtensions(gate?: Pick<VersionGate, 'has'>): readonly s
     ...unless('stackPolicy', ['x_stack_policy']),
     ...unless('sharing', ['x_project_sharing']),
     ...unless('tasks', ['x_tasks']),
+    ...unless('containerStates', ['container_migration_stateful']),
     ...unless('stacks', ['x_stacks']),
     ...unless('protectionSetup', ['x_protection_setup']),
     ...unless('backupSets', ['x_backup_sets']),

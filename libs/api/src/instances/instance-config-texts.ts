@@ -40,7 +40,7 @@ export const INSTANCE_CONFIG_TEXTS = {
   'cloud-init.user-data': ['What cloud-init does at the first start: `#cloud-config` and YAML, or a script.', '`#cloud-config`'],
   'cloud-init.vendor-data': ['Like `cloud-init.user-data`, with lower priority.', '`#cloud-config`'],
   'cluster.evacuate': [
-    'What an evacuation of its member does with the instance: `auto`, `migrate`, `refresh-migrate`, `stop`, `force-stop`, or for VMs `live-migrate` and `stateful-stop`.',
+    'What an evacuation of its member does with the instance: `auto`, `migrate`, `refresh-migrate`, `stop`, `force-stop`, `live-migrate` or `stateful-stop`. The last two need `migration.stateful`.',
     '`auto`',
   ],
   'lifetime.duration': [
@@ -56,7 +56,10 @@ export const INSTANCE_CONFIG_TEXTS = {
   ],
   'limits.memory': ['Memory that the instance may use: a size such as `512MiB`, or a share of the host such as `10%`.', 'all'],
   'limits.memory.oom_priority': ['From -1000 to 1000. When the host runs out of memory, higher numbers are killed first.', '`0`'],
-  'migration.stateful': ['Allows live migration, stateful stop and stateful snapshots. A container then gets no `io_uring`.', '`false`'],
+  'migration.stateful': [
+    'Allows live migration, stateful stop and stateful snapshots. A container needs CRIU for them, and has no `io_uring` or MPTCP from its next start.',
+    '`false`',
+  ],
   'raw.apparmor': ['Rules that are added to the AppArmor profile, where the host has AppArmor. A container gets them at its next start.'],
   'raw.idmap': [
     'Maps host UIDs and GIDs into the container, or into the shared directories of a VM, one entry per line: `both 1000 1000`.',

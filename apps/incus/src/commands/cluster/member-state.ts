@@ -19,6 +19,11 @@ export const evacuate = command({
   aliases: ['evac'],
   usage: '[<remote>:]<member>',
   short: 'Evacuate cluster member',
+  long: `Evacuate cluster member
+
+Its instances are moved or stopped, as cluster.evacuate of each says. Those with
+migration.stateful=true keep their memory. A container that cannot keep it is
+restarted, with a warning.`,
   arity: [1, 1],
   flags: { force, action: textFlag('Force a particular evacuation action') },
   run: ({ cli, args, flags }) => changeState(cli, args[0]!, 'evacuate', flags.force, flags.action),

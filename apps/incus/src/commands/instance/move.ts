@@ -39,7 +39,13 @@ export const move = command({
   aliases: ['mv'],
   usage: '[<remote>:]<instance> [<remote>:][<instance>]',
   short: 'Move instances within or in between servers',
-  long: `Move instances within or in between servers\n\n${MODES_HELP}`,
+  long: `Move instances within or in between servers
+
+A running instance with migration.stateful=true keeps its memory: a container
+between the members of a cluster, a VM also between servers. With --stateless
+it is stopped, moved and started again.
+
+${MODES_HELP}`,
   example: `incus move [<remote>:]<source instance> [<remote>:][<destination instance>] [--instance-only]
     Move an instance between two hosts, renaming it if destination name differs.
 

@@ -50,6 +50,10 @@ export const stop = command({
   name: 'stop',
   usage: USAGE,
   short: 'Stop instances',
+  long: `Stop instances
+
+With --stateful, the memory is saved, and the next start resumes from it. The
+container or VM needs migration.stateful=true.`,
   flags: { all, console: console_, force, timeout, stateful: ANY.stateful },
   run: (call) => changeState('stop', call, call.flags),
 });
