@@ -43,6 +43,7 @@ export const SEARCH_TITLES = {
   'instances/compose': 'docker compose, compose up, env file, traefik labels, coolify',
   'instances/stacks': 'compose down, stop stack, restart service, delete stack, update stack, roll back update, stack logs',
   'instances/own-images': 'build dockerfile, docker load, local image',
+  'instances/container-memory': 'criu, checkpoint container, hibernate container',
   'instances/virtual-machines':
     'create vm, clone vm, vm console, add vm disk, attach iso, vm memory, hibernate, legacy bios, usb device, gpu passthrough',
   'instances/windows': 'windows vm, virtio drivers',

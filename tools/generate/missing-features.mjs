@@ -6,10 +6,9 @@
 export const MISSING_FEATURES = [
   {
     area: 'Containers',
-    feature: 'Live migration, stateful stop and stateful snapshots (CRIU), also in an evacuation',
-    instead: 'Stop the container first. `incus move NAME --target MEMBER --stateless` stops, moves and starts it',
-    messages: ['live migration of containers', 'stateful snapshots'],
-    files: ['saved-state.ts', 'evacuation.service.ts'],
+    feature: 'Live migration to a server outside the cluster',
+    instead: 'Use `--stateless`. Between members a container [keeps its memory](../instances/container-memory.md)',
+    messages: ['live migration of containers'],
   },
   {
     area: 'Containers',
@@ -110,7 +109,9 @@ export const OTHER_REFUSALS = [
   {
     reason: 'Guards for a driver that lacks a capability. The drivers of this server have it',
     messages: ['instances of type', 'live migration of instances of type', 'network type', 'streams to pools of driver'],
+    files: ['saved-state.ts'],
   },
+  { reason: 'An evacuation needs the memory of an instance without `migration.stateful`', files: ['evacuation.service.ts'] },
   { reason: 'A different service handles migrations', messages: ['instance source type'] },
   { reason: 'Between the threads of the Raft log', messages: ['The member cannot be asked for'] },
 ];

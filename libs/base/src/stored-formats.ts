@@ -20,6 +20,7 @@ export const STORED_FORMATS = {
   bucket: 1,
   backup: 1,
   'vm-state': 2,
+  'container-state': 1,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type StoredFormat = keyof typeof STORED_FORMATS;

@@ -44,6 +44,13 @@ export const VM_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus move web other:', after: `incus list other:web -f csv -c s | has RUNNING; ${booted('other:web')}` },
     ],
   },
+  'docs/instances/container-memory.md': {
+    setup: 'minimal_server; form_cluster two; incus launch debian web --target one',
+    steps: [
+      { at: 'incus stop web', before: "incus exec web -- sh -c 'echo kept >/dev/mark'" },
+      { at: 'incus move web', after: 'incus list web -f csv -c sL | has RUNNING,two; incus exec web -- cat /dev/mark | has kept' },
+    ],
+  },
   'docs/instances/vm-cpus.md': {
     setup: 'minimal_server; allow_vms; form_cluster two; incus create web --empty --vm -d root,size=16MiB',
     steps: [{ at: 'incus cluster group get', after: 'has sse2 <$OUTPUT' }],

@@ -6,13 +6,14 @@ import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { invalid } from '@incus/base/fault.js';
+import { STORED_FORMATS } from '@incus/base/stored-formats.js';
 import { ifPresent } from '../../../host/files/if-present.js';
 import { lstat, readdir, readFile, writeFile } from '../../../host/lanes/files.js';
 import { change, runStep } from '../../../host/lanes/steps.js';
 import { createReadStream } from '../../../host/lanes/streams.js';
 import type { Terms } from './state-terms.js';
 
-export const STATE_VERSION = 1;
+export const STATE_VERSION = STORED_FORMATS['container-state'];
 /** criu-step.c knows this name too. */
 export const SEAL = 'seal';
 const [MANIFEST, IMAGES] = ['manifest.json', 'images'];
