@@ -23,6 +23,7 @@ import { StackUpdates } from './apply/updates/stack-updates.js';
 import { portObstacles } from '../instances/placement/taken-ports.js';
 import { type Peers, PeersOf } from '../core/member/peers.js';
 import { StepRouter } from '../cluster/evacuation/step-router.js';
+import { keepsMemory } from '../core/keeps-memory.js';
 import { demandMoves, idsOf, moveGroupOf } from '../projects/stacks/workload-groups.js';
 import { requireSameStack, type StackRef } from './stack-ref.js';
 
@@ -165,8 +166,9 @@ export class StackMoves {
     if (group.length > 1) return take({ kind: 'move', to, group: { ids: idsOf(group) } });
     if (this.store.readNow((view) => planReplication(view, instance, isSharedPool)).volumes.length > 0)
       return take({ kind: 'move', to, isRefresh: true });
-    // A root disk on shared storage is not copied. The stop for its move leaves the last power state as it is.
     const runs = instance.config['volatile.last_state.power'] === 'RUNNING';
+    if (runs && keepsMemory(instance)) return take({ kind: 'move', to, isRefresh: true });
+    // A root disk on shared storage is not copied. The stop for its move leaves the last power state as it is.
     if (instance.nodeId !== nodeId) await take({ kind: 'stop', graceMs: hostShutdownMs(instance) });
     try {
       await take({ kind: 'move', to });
