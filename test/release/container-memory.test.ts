@@ -6,9 +6,10 @@ import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/global
 import { type ProcessIdentity, signalProcess } from '@incus/drivers/host/kernel/detached.js';
 import { hasCriu } from '../../tools/criu.mjs';
 import { stockClient } from '../fixtures/daemon.js';
-import { type MemoryGuest, MemorySite, PATIENCE_MS, Shell, SHELL_PORT } from '../fixtures/memory-site.js';
+import { type MemoryGuest, MemorySite, PATIENCE_MS, Shell, SHELL_PORT } from '../fixtures/memory/memory-site.js';
 import { describeIf, lacks, testIf, testUnless } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
+import { ROOT } from '../harness/root.js';
 
 jest.setTimeout(240_000);
 
@@ -117,12 +118,70 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
     await site.cycle(guest);
   });
 
-  test('it keeps a raised kernel limit, and the limits of its NIC', async () => {
-    const guest = await site.launch('test:app', 'limits.kernel.rtprio=7', '-d eth0,limits.max=10Mbit');
+  test('it keeps a kernel limit, its own sysctls, and the limits of its NIC', async () => {
+    const guest = await site.launch('test:app', 'limits.kernel.nofile=777', '-d eth0,limits.max=10Mbit');
+    await guest.shell.ask('cd /proc/sys/net; echo 999 >core/somaxconn; echo 500 >ipv4/ip_unprivileged_port_start');
+    await guest.shell.ask('echo 600 900 >ipv4/ip_local_port_range');
     await site.cycle(guest);
-    expect(await guest.shell.ask('ulimit -r')).toBe('7');
+    const read = 'ulimit -n; cat core/somaxconn ipv4/ip_local_port_range ipv6/ip_nonlocal_bind';
+    expect(await guest.shell.ask(read)).toBe('777\n999\n600\t900\n0');
     const hostName = site.state(guest.name).network?.['eth0']?.host_name ?? '';
     expect(execFileSync('tc', ['class', 'show', 'dev', hostName], { encoding: 'utf8' })).toContain('10Mbit');
+  });
+
+  test('a connection over IPv6 stays open, and one on a link-local address is refused', async () => {
+    site.incus('network create six ipv4.address=none ipv6.address=fd42:175::1/64 raw.dnsmasq=no-resolv');
+    const guest = await site.launch('test:app');
+    const { name } = guest;
+    site.incus(`config device add ${name} eth1 nic name=eth1 network=six`);
+    await guest.shell.ask('ip address add fd42:175::9/64 dev eth1; ip address add fe80::9/64 dev eth1');
+    const client = await Shell.open('fd42:175::9');
+    await client.ask('true');
+    await site.cycle(guest);
+    expect(await client.ask('echo $VALUE')).toBe(guest.value);
+    await (await Shell.open('fe80::9%six')).ask('true');
+    expect(site.refusal(`stop --stateful ${name}`)).toContain('link-local');
+  });
+
+  test('a periodic timer that expires during the pause ticks on', async () => {
+    const guest = await site.launch('test:app');
+    const program = join(site.daemon.dir, 'ticker');
+    execFileSync('gcc', ['-static', '-o', program, join(ROOT, 'test/fixtures/memory/ticker.c')]);
+    site.incus(`file push ${program} ${guest.name}/ticker`);
+    await guest.shell.ask('/ticker >/dev/shm/ticks 2>&1 & true');
+    await site.cycle(guest);
+    const ticks = async (): Promise<number> => Number(await guest.shell.ask('wc -l </dev/shm/ticks'));
+    const first = await ticks();
+    await eventually(async () => (await ticks()) > first + 10, 'more ticks');
+    await expectUndisturbed(guest);
+  });
+
+  test.each([
+    ['address add 239.1.1.1/32 dev eth0 autojoin', 'multicast'],
+    ['address add ff05::99/128 dev eth0 autojoin', 'multicast'],
+    ['route add 10.9.0.0/16 dev eth0 table 7', 'outside of the main table'],
+  ])('after ip %s it is refused, because CRIU would lose that', async (command, named) => {
+    const guest = await site.launch('system');
+    execFileSync('nsenter', ['--net', '--target', String(site.state(guest.name).pid), 'ip', ...command.split(' ')]);
+    expect(site.refusal(`stop --stateful ${guest.name}`)).toContain(named);
+    await expectUndisturbed(guest);
+  });
+
+  test('an interactive shell and an ephemeral container are refused with a remedy', () => {
+    site.incus('launch test:app shell -c oci.entrypoint=/bin/sh -c oci.tty=true -c oci.init=true');
+    expect(site.refusal('stop --stateful shell')).toContain('oci.tty=false');
+    site.incus('launch test:app brief --ephemeral');
+    expect(site.refusal('stop --stateful brief')).toContain('ephemeral');
+  });
+
+  test('its volume stays as it is while it is saved', async () => {
+    const guest = await site.launch('test:app');
+    for (const line of ['create default data', 'snapshot create default data old', `attach default data ${guest.name} /data`])
+      site.incus(`storage volume ${line}`);
+    site.incus(`stop --stateful ${guest.name}`);
+    expect(site.refusal('storage volume snapshot restore default data old')).toContain('has a saved state');
+    site.incus(`start ${guest.name}`);
+    await expectUndisturbed(guest);
   });
 
   test('a sparse /etc/hostname is not copied', async () => {
@@ -188,7 +247,7 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
 
   test('a lack of memory is named as the reason of its end', async () => {
     const { name, shell } = await restored('test:app', 'limits.memory=32MiB', 'limits.memory.swap=false');
-    shell.send('echo 1000 >/proc/$MAIN/oom_score_adj; dd if=/dev/zero of=/dev/null bs=100M count=1');
+    console.log(await shell.ask('cat /proc/$MAIN/oom_score_adj; echo 1000 >/proc/$MAIN/oom_score_adj; dd if=/dev/zero of=/dev/null bs=100M count=1; ps; cat /proc/meminfo | head -1'));
     await site.untilStopped(name);
     expect(site.ends(name)[0]).toMatchObject({ reason: 'out-of-memory', memory_limit: '32MiB' });
   });
@@ -257,11 +316,13 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
     site.incus(`storage create small dir source=${source}`);
     const guest = await site.launch('system', '--storage=small');
     await guest.shell.ask('mkdir /own; mount -t tmpfs own /own; head -c 20000000 /dev/urandom >/own/file');
-    expect(site.refusal(`stop --stateful ${guest.name}`)).toMatch(/No space left|is full/);
+    expect(site.refusal(`stop --stateful ${guest.name}`)).toContain('no room');
     await expectUndisturbed(guest, 'small');
     await guest.shell.ask('rm /own/file; large=$(yes | head -c 20000000)');
-    expect(site.refusal(`stop --stateful ${guest.name}`)).toMatch(/No space left|is full/);
+    expect(site.refusal(`stop --stateful ${guest.name}`)).toContain('no room');
     await expectUndisturbed(guest, 'small');
+    for (const line of [`delete --force ${guest.name}`, 'storage delete small']) site.incus(line);
+    execFileSync('umount', [source]);
   });
 
   test('a changed state is not restored', async () => {
@@ -281,7 +342,8 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
   test('it does not resume with a different confinement, but after that is undone', async () => {
     const guest = await site.launch('test:app');
     const { name } = guest;
-    site.incus(`config device add ${name} data disk source=${site.directory('data')} path=/data`);
+    const data = site.directory('data');
+    site.incus(`config device add ${name} data disk source=${data} path=/data`);
     site.incus(`stop --stateful ${name}`);
     for (const [change, undo, named] of [
       ['set % security.privileged=true', 'unset % security.privileged', 'ID map'],
@@ -291,6 +353,8 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
       ['set % oci.readonly=true', 'unset % oci.readonly', 'root disk options'],
       ['set % oci.user=web', 'unset % oci.user', 'user'],
       ['device set % data readonly=true', 'device unset % data readonly', 'disks'],
+      [`device set % data source=${site.directory('other')}`, `device set % data source=${data}`, 'sources of disks'],
+      ['device unset % eth0 ipv4.address', `device set % eth0 ipv4.address=${guest.address}`, 'addresses'],
     ] as const) {
       site.incus(`config ${change.replace('%', name)}`);
       expect([change, site.refusal(`start ${name}`)]).toEqual([change, expect.stringMatching(`Changed: .*${named}`)]);
@@ -330,7 +394,7 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
 
   test('an import has no memory', () => expectArrivesWithoutMemory('export % $DIR/%.tar.gz', 'delete %', 'import $DIR/%.tar.gz'));
 
-  test('a copy has no memory', () => expectArrivesWithoutMemory('copy --stateless % copy', 'delete %', 'rename copy %'));
+  test('a copy has no memory', () => expectArrivesWithoutMemory('copy % copy', 'delete %', 'rename copy %'));
 
   testUnless(lacks('restic'))('a backup has no memory', () => {
     writeFileSync(join(site.daemon.dir, 'password'), 'a password for the test');

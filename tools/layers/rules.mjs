@@ -100,7 +100,7 @@ const MAY_BLOCK = [
   '^apps/incusd/src/instances/(id-maps/id-maps|imports/nic-targets|update/device-monitor)[.]ts$',
   '^libs/drivers/src/(documents|network|ovsdb|host/(checks|files|helpers|kernel|network|programs|sockets|usage))/',
   '^libs/drivers/src/instance/(fake/|lease/|lent-input|lxc/init-exits|nics/|proxies/|qemu/host/|run-record)',
-  '^libs/drivers/src/instance/lxc/(container-helpers|delegated-datasets|lxc-guests|lxc-host|own-lxcfs|shared-network|socket-handover)',
+  '^libs/drivers/src/instance/lxc/(confinement-record|container-helpers|delegated-datasets|lxc-guests|lxc-host|own-lxcfs|shared-network|socket-handover)',
   '^libs/drivers/src/instance/qemu/.*/(shared-directories|tap-devices|firmware-builds|hotplug|launch|change-handover|snapshot-server)[.]ts$',
 ];
 const inTree = '^(apps|libs|proto|test|tools)/';

@@ -67,6 +67,7 @@ static const struct {
 	{ "stage-all", command_stage_all },
 	{ "stamps", command_stamps },
 	{ "stand-in", command_stand_in },
+	{ "sysctls", command_sysctls },
 	{ "thaw", command_thaw },
 	{ "tmpfs-archive", command_tmpfs_archive },
 	{ "unbindable", command_unbindable },

@@ -62,6 +62,7 @@ int command_stage(int argc, char **argv);
 int command_stage_all(int argc, char **argv);
 int command_stamps(int argc, char **argv);
 int command_stand_in(int argc, char **argv);
+int command_sysctls(int argc, char **argv);
 int command_thaw(int argc, char **argv);
 int command_tmpfs_archive(int argc, char **argv);
 int command_unbindable(int argc, char **argv);

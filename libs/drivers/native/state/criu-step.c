@@ -27,6 +27,15 @@ static bool is_allowed(const char *dir, const char *init)
 	       dprintf(sock, "%s\n", init) > 0 && read(sock, &answer, 1) == 1;
 }
 
+static bool has_word(const char *text, const char *word)
+{
+	for (char *rest = strdup(text), *one; (one = strsep(&rest, " ")) != NULL;) {
+		if (strcmp(one, word) == 0)
+			return true;
+	}
+	return false;
+}
+
 static void break_seal(const char *state)
 {
 	int dir = state == NULL ? -1 : open(state, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -39,7 +48,7 @@ int criu_step(const char *step)
 {
 	const char *steps = getenv("INCUS_CRIU_STEPS"), *dir = getenv("INCUS_CRIU_DIR"), *init = getenv("CRTOOLS_INIT_PID");
 
-	if (steps == NULL || dir == NULL || strstr(steps, step) == NULL)
+	if (steps == NULL || dir == NULL || !has_word(steps, step))
 		return 0;
 	if (init != NULL && is_allowed(dir, init))
 		return 0;

@@ -11,6 +11,7 @@ import { Handovers } from './handovers.js';
 import { InstanceStepsController } from './instance-steps.controller.js';
 import { InstanceSteps } from './instance-steps.service.js';
 import { MemberLoads } from './member-loads.js';
+import { MemoryRefusals } from './memory-refusals.js';
 import { MovableInstances } from './movable-instances.js';
 import { PlanRunner } from './plan-runner.js';
 import { RebalanceScheduler } from './rebalance-scheduler.js';
@@ -31,6 +32,7 @@ import { StepRouter } from './step-router.js';
     Handovers,
     InstanceSteps,
     MemberLoads,
+    MemoryRefusals,
     MovableInstances,
     PlanRunner,
     Rebalancer,

@@ -24,10 +24,8 @@ import { labelledOf } from '@incus/scheduler/layout.js';
 import type { Candidate, Wish } from '@incus/scheduler/placement.js';
 import { type Planning, steered, unsteered } from '@incus/scheduler/planner.js';
 import { layoutOf } from '../../instances/core/placement-rules.js';
-import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import { keepsMemory } from '../../core/keeps-memory.js';
-import { MemoryObstacles } from '../../instances/placement/memory-obstacles.js';
-import { ClusterCpus } from '../../instances/placement/cluster-cpus.service.js';
+import { MemoryRefusals } from './memory-refusals.js';
 import { hostShutdownMs } from '../../instances/lifecycle/power-actions.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 import { isStartProtected } from '../../instances/core/security-keys.js';
@@ -56,8 +54,7 @@ export class MovableInstances {
     @Inject(PlacementScriptlet) private readonly scriptlet: PlacementScriptlet,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(RemoteInstances) private readonly remote: RemoteInstances,
-    @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
-    @Inject(MemoryObstacles) private readonly memory: MemoryObstacles,
+    @Inject(MemoryRefusals) private readonly refusals: MemoryRefusals,
   ) {}
 
   /** Those on a member, and where else there is room. It deletes the ones that it keeps ready by itself. */
@@ -88,18 +85,8 @@ export class MovableInstances {
     return this.store.readNow((view) => records.map((record) => this.describe(view, record, running.has(record.id))));
   }
 
-  /** Adds to each guest that would move with its memory which members cannot take that. */
-  async withCpuRefusals(instances: readonly MovableInstance[]): Promise<MovableInstance[]> {
-    const live = this.store.readNow((view) =>
-      instances.flatMap(({ id, canMoveLive }) => (canMoveLive ? (findInstanceById(view, id) ?? []) : [])),
-    );
-    const saved = this.store.readNow((view) => instances.flatMap((one) => (one.keepsMemory ? (findInstanceById(view, one.id) ?? []) : [])));
-    const members = this.store.readNow(listNodes).filter((node) => node.state !== 'pending' && !isWitness(node));
-    const [refusals, outlooks] = await Promise.all([this.cpus.refusals(live), this.memory.outlooks(saved, members)]);
-    return instances.map((instance) => {
-      const { obstacle, refusals: own } = outlooks.get(instance.id) ?? {};
-      return { ...instance, memoryObstacle: obstacle, cpuRefusals: own ?? refusals.get(instance.id) };
-    });
+  withCpuRefusals(instances: readonly MovableInstance[]): Promise<MovableInstance[]> {
+    return this.refusals.addedTo(instances);
   }
 
   /** @param isLost The member is fenced: what stays on it keeps no other instance there. @throws Fault */

@@ -20,6 +20,7 @@ import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { keepsMemory } from '../../core/keeps-memory.js';
 import { attachedDisks, attachedVolumes } from '../devices/disk/disk-selectors.js';
+import { attachedNics } from '../devices/nic/nic-selectors.js';
 import { runningSpec } from '../spec/running-spec.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 
@@ -86,7 +87,7 @@ export class SavedMemory {
   async copy(instance: InstanceRecord, signal: AbortSignal, copyDisks: () => Promise<void>): Promise<void> {
     const driver = this.keeper(instance, 'stateful snapshots of containers');
     await this.runtime.requireNoReader(instance.id);
-    const spec = await this.withKey(await runningSpec(this.runtime, this.specs, instance));
+    const spec = await this.withFacts(instance, await runningSpec(this.runtime, this.specs, instance));
     try {
       await driver.copyState(spec, fileOf(spec), signal, copyDisks);
     } finally {
@@ -98,7 +99,7 @@ export class SavedMemory {
   async stop(instance: InstanceRecord, signal: AbortSignal): Promise<void> {
     const driver = this.require(instance, 'stop');
     await this.runtime.requireNoReader(instance.id, 'stop');
-    const spec = await this.withKey(await runningSpec(this.runtime, this.specs, instance));
+    const spec = await this.withFacts(instance, await runningSpec(this.runtime, this.specs, instance));
     await driver.saveState(spec, fileOf(spec), signal, async () => {
       // After a power cut, the memory must not meet files that lack its last writes.
       if (instance.type === 'container') await this.volumes.writeBack(this.specs.volumeOf(instance), attachedVolumes(instance));
@@ -115,10 +116,10 @@ export class SavedMemory {
     const driver = this.require(instance, 'start');
     if (!instance.stateful) throw invalid('Instance has no existing state to restore');
     if (!(await this.has(instance))) throw invalid('The saved state of the instance is missing: start it with --stateless');
-    const keyed = await this.withKey(spec);
+    const complete = await this.withFacts(instance, spec);
     await this.record(instance, false);
     try {
-      return await driver.startFromState(keyed, fileOf(spec), signal);
+      return await driver.startFromState(complete, fileOf(spec), signal);
     } catch (error) {
       // Without the file the instance has run, and may have changed its disks.
       if (await isComplete(spec)) await this.record(instance, true);
@@ -149,13 +150,15 @@ export class SavedMemory {
     await removeState(spec);
   }
 
-  private async withKey(spec: InstanceSpec): Promise<InstanceSpec> {
+  private async withFacts({ expandedDevices: devices }: InstanceRecord, spec: InstanceSpec): Promise<InstanceSpec> {
     if (spec.type !== 'container') return spec;
     const fresh = randomBytes(32).toString('hex');
     const key = this.store.readNow(findStateKey) ?? (await this.store.transaction(async (tx) => ensureStateKey(tx, fresh)));
     const ports = this.store.readNow((view) => listPortsOfInstance(view, spec.id));
     const meshAddresses = ports.flatMap(({ ipv4, ipv6 }) => [ipv4 ?? [], ipv6 ?? []].flat());
-    return { ...spec, stateKey: Buffer.from(key, 'hex'), meshAddresses };
+    const disks = attachedDisks(devices).map(([, { path, source }]) => JSON.stringify([path, source]));
+    const nics = attachedNics(devices).map(([name, nic]) => JSON.stringify([name, nic['network'], nic['ipv4.address'], nic['ipv6.address']]));
+    return { ...spec, state: { key: Buffer.from(key, 'hex'), meshAddresses, disks: disks.sort(), nics: nics.sort() } };
   }
 
   private record({ id }: InstanceRecord, isKept: boolean): Promise<void> {

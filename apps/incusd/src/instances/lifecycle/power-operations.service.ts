@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault } from '@incus/base/fault.js';
+import { Fault, invalid } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
@@ -66,6 +66,8 @@ export class PowerOperations {
     if (action !== 'stop' && this.thisMember.isEvacuated && !isAwaited)
       throw new Fault('forbidden', 'Cluster member is evacuated', coded('member-evacuated'));
     if (put.stateful && (action === 'start' || action === 'stop')) this.memory.require(instance, action);
+    if (put.stateful && action === 'stop' && instance.ephemeral && instance.type === 'container')
+      throw invalid('A stop deletes an ephemeral container, so it cannot keep its memory');
   }
 
   private isCancellable(put: InstanceStatePut, instances: readonly InstanceRecord[]): boolean {

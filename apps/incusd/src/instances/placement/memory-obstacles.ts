@@ -1,11 +1,12 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { quote } from '@incus/api/values/go-text.js';
-import { messageOf } from '@incus/base/fault.js';
+import { type Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { instructionFlags, unfitFlags } from '@incus/drivers/host/resources/instruction-flags.js';
 import { savesProcesses } from '@incus/drivers/instance/capabilities/process-saving.js';
+import type { MemoryWish } from '../../core/keeps-memory.js';
 import type { MemoryReport } from '../../core/member/internal-calls.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
@@ -18,6 +19,11 @@ import { SpecBuilder } from '../spec/spec-builder.js';
 /** The first answer of a member includes its trial of CRIU. */
 const WAIT_MS = 150_000;
 const FLAGS_SHOWN = 5;
+
+export const cannotMove = (obstacle: string, wish: MemoryWish): Fault =>
+  invalid(
+    `The container cannot move with its memory: ${obstacle}${wish === 'required' ? '. To restart it on the target, use --stateless' : ''}`,
+  );
 
 export interface MemoryOutlook {
   /** Why the container cannot be saved. */

@@ -11,6 +11,7 @@ import { StoreOf } from '../../core/store.port.js';
 import { PlacementFacts } from '../core/placement-facts.js';
 import { layoutFor, movedLabelled, requireMovePlacement } from '../core/placement-rules.js';
 import { requestedProfiles } from '../core/requested-profiles.js';
+import { cannotMove, MemoryObstacles } from './memory-obstacles.js';
 import { ClusterCpus } from './cluster-cpus.service.js';
 import { noMemberFault } from './placement-planner.js';
 import { PlacementScriptlet } from './placement-scriptlet.js';
@@ -24,7 +25,14 @@ export class MovePlacement {
     @Inject(PlacementFacts) private readonly facts: PlacementFacts,
     @Inject(PlacementScriptlet) private readonly scriptlet: PlacementScriptlet,
     @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
+    @Inject(MemoryObstacles) private readonly memory: MemoryObstacles,
   ) {}
+
+  /** For a container, before anything is copied. @throws Fault `invalid` */
+  async requireMemoryFits(container: InstanceRecord, target: NodeRecord): Promise<void> {
+    const obstacle = await this.memory.of(container, target);
+    if (obstacle !== undefined) throw cannotMove(obstacle, 'required');
+  }
 
   /**
    * @param target A member's name, or `@GROUP` for a member other than the current one.

@@ -17,7 +17,7 @@ import { DaemonVolumes } from './daemon-storage-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { addressOf, type NamedVolume, refOf, volumeType, requireCustom } from '../core/volume-names.js';
 import { VolumeLocks } from './volume-locks.js';
-import { adviceOnUsers, isUsedByRunning } from '../core/volume-users.js';
+import { adviceOnUsers, isUsedByRunning, requireNoSavedUser } from '../core/volume-users.js';
 import { ChangeRunner } from '../../core/changes/change-runner.js';
 import { effect, shownVolume } from '../../core/changes/participant.js';
 
@@ -76,6 +76,7 @@ export class VolumeRebuildService {
     if (volume.contentType === 'iso') throw invalid('ISO volumes cannot be rebuilt');
     if (this.daemonVolumes.uses(volume)) throw invalid('Volume is used by Incus itself and cannot be rebuilt');
     if (listVolumeSnapshots(view, volume.id).length > 0) throw invalid('Cannot rebuild custom volume with snapshots');
+    requireNoSavedUser(view, volume);
     if (isUsedByRunning(view, volume))
       throw invalid(`Cannot rebuild custom volume used by running instances${adviceOnUsers(view, volume)}`, coded('in-use'));
     return volume;

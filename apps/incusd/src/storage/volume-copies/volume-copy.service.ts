@@ -39,7 +39,7 @@ import { refOf, specOf, type OwnVolume } from '../core/volume-names.js';
 import { VolumeSnapshotKind, refreshRecord } from '../volume-snapshots/volume-snapshot-kind.js';
 import { volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';
-import { adviceOnUsers, isUsedByRunning } from '../core/volume-users.js';
+import { adviceOnUsers, isUsedByRunning, requireNoSavedUser } from '../core/volume-users.js';
 import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import { validateChanges } from '@incus/api/values/stored-values.js';
@@ -200,6 +200,7 @@ export class VolumeCopyService {
     const { target, excludeOlder } = plan;
     const source = await this.current(plan.source);
     const found = await this.store.read((view) => {
+      requireNoSavedUser(view, target);
       if (isUsedByRunning(view, target))
         throw new Fault(
           'internal',

@@ -4,6 +4,7 @@ import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
+import { requireNoSavedUser } from '../core/volume-users.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import type { Caller } from '../../core/access/caller.js';
@@ -81,6 +82,7 @@ export class VolumeReplacements {
 
   /** @throws Fault `invalid` */
   requireUnused(volume: StorageVolumeRecord): void {
+    this.store.readNow((view) => requireNoSavedUser(view, volume));
     const user = this.store.readNow((view) => attachmentsOf(view, volume)).find(isOfRunning);
     if (user !== undefined) throw invalid(`Volume ${quote(volume.name)} is used by a running instance. Stop it for a restore in place`);
     if (this.daemonVolumes.uses(volume)) throw invalid(`Volume ${quote(volume.name)} is used by Incus itself`);

@@ -43,7 +43,7 @@ import { refOf, specOf, type OwnVolume } from '../core/volume-names.js';
 import { VolumeSnapshotKind, refreshRecord } from '../volume-snapshots/volume-snapshot-kind.js';
 import { volumeSnapshotEvent } from '../custom-volumes/volume-snapshot-render.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';
-import { adviceOnUsers, isUsedByRunning } from '../core/volume-users.js';
+import { adviceOnUsers, isUsedByRunning, requireNoSavedUser } from '../core/volume-users.js';
 import { travelTypes } from './volume-travel.js';
 import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
@@ -172,6 +172,7 @@ export class VolumeSinkService {
   ): Promise<void> {
     const pool = this.mounts.usable(target.pool);
     const { volume, has } = this.store.readNow((view) => {
+      requireNoSavedUser(view, target);
       if (isUsedByRunning(view, target))
         throw new Fault(
           'internal',

@@ -29,7 +29,7 @@ import { Snapshots } from '../snapshots/snapshots.js';
 import { findVolume } from '../custom-volumes/custom-volumes.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { addressOf, type NamedVolume, projectOfVolume, requireCustom } from '../core/volume-names.js';
-import { adviceOnUsers, isUsedByRunning } from '../core/volume-users.js';
+import { adviceOnUsers, isUsedByRunning, requireNoSavedUser } from '../core/volume-users.js';
 import { VolumeSnapshotKind } from './volume-snapshot-kind.js';
 import { renderListedSnapshot, renderVolumeSnapshot, snapshotRef } from '../custom-volumes/volume-snapshot-render.js';
 import { reconcileVolumeSize } from '../core/disk-size-setting.js';
@@ -181,6 +181,7 @@ const shown = ({ project }: Caller, named: NamedVolume, snapshot: string): Opera
 });
 
 function requireRestorable(view: View, volume: StorageVolumeRecord, snapshot: string): void {
+  requireNoSavedUser(view, volume);
   if (isUsedByRunning(view, volume))
     throw new Fault('internal', `Cannot restore custom volume used by running instances${adviceOnUsers(view, volume)}`, {
       ...EVERYDAY,

@@ -285,7 +285,7 @@ export class LxcDriver
     const isKnown = this.running.watched.has(ref.key);
     const container = await this.running.find(ref);
     if (container === undefined) return undefined;
-    if (!isKnown && wasRestoring(this.paths, ref.key)) return void (await this.abandon(ref));
+    if (!isKnown && (await wasRestoring(this.paths, ref.key))) return void (await this.abandon(ref));
     container.id = ref.id;
     if (!isKnown) await this.sources.removeStaged(ref.key);
     return { pid: container.record.init.pid };

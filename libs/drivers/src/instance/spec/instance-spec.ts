@@ -59,10 +59,8 @@ export interface ContainerSpec extends CommonSpec {
   readonly showsLaterMounts?: boolean;
   /** Starts with an lxcfs process of its own, instead of that of the host. */
   readonly hasOwnLxcfs?: boolean;
-  /** Seals its saved state. The daemon sets it to save or to restore one. */
-  readonly stateKey?: Uint8Array;
-  /** Those that it keeps on every member. The daemon sets them with the key. */
-  readonly meshAddresses?: readonly string[];
+  /** The daemon sets it to save or to restore a state. */
+  readonly state?: StateFacts;
   /** The driver sets it during a start, from `oci.network`. */
   readonly sharedNetwork?: SharedNetwork | undefined;
 }
@@ -85,6 +83,16 @@ export interface InitSpec {
   readonly environment: Readonly<Record<string, string>>;
   /** Set for the start of an application container. A system container runs `/sbin/init` as root. */
   readonly application?: ApplicationSpec;
+}
+
+export interface StateFacts {
+  /** Seals the state. */
+  readonly key: Uint8Array;
+  /** Those that the container keeps on every member. */
+  readonly meshAddresses: readonly string[];
+  /** What its disks and its NICs are attached to, in words that a move does not change. */
+  readonly disks: readonly string[];
+  readonly nics: readonly string[];
 }
 
 export interface ApplicationSpec {

@@ -60,7 +60,9 @@ export class CopyPlanner {
   }
 
   private planInstance(view: View, caller: Caller, post: InstancesPost, name: string, source: CopySource, paths: HostPaths): CopyPlan {
-    if (post.stateful && source.instance.name !== name) {
+    // The clients repeat the flag of the source. A container's copy never has its memory.
+    const isSavedContainer = source.instance.type === 'container' && (source.snapshot ?? source.instance).stateful;
+    if (post.stateful && !isSavedContainer && source.instance.name !== name) {
       throw invalid(`Instance name cannot be changed during stateful copy (${quote(source.instance.name)} to ${quote(name)})`);
     }
     const project = getProject(view, caller.project);

@@ -1,19 +1,14 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { quote } from '@incus/api/values/go-text.js';
-import { type Fault, invalid, messageOf } from '@incus/base/fault.js';
+import { messageOf } from '@incus/base/fault.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { Log } from '../../../core/log.js';
-import { keepsMemory, type MemoryWish } from '../../../core/keeps-memory.js';
+import { keepsMemory } from '../../../core/keeps-memory.js';
 import { InstanceStopService } from '../../lifecycle/instance-stop.service.js';
-import { MemoryObstacles } from '../../placement/memory-obstacles.js';
+import { cannotMove, MemoryObstacles } from '../../placement/memory-obstacles.js';
 import type { MoveOptions } from './move-planner.js';
-
-const cannotMove = (obstacle: string, wish: MemoryWish): Fault =>
-  invalid(
-    `The container cannot move with its memory: ${obstacle}${wish === 'required' ? '. To restart it on the target, use --stateless' : ''}`,
-  );
 
 /**
  * A container moves with its memory as a stopped one does: its saved state is in its volume, and the target resumes from it. So the
@@ -26,12 +21,6 @@ export class MoveMemory {
     @Inject(InstanceStopService) private readonly stops: InstanceStopService,
     @Log private readonly log: Log,
   ) {}
-
-  /** Before anything is copied. @throws Fault `invalid` */
-  async require(instance: InstanceRecord, target: NodeRecord): Promise<void> {
-    const obstacle = await this.obstacles.of(instance, target);
-    if (obstacle !== undefined) throw cannotMove(obstacle, 'required');
-  }
 
   /**
    * Stops the guest with its memory, if the move asks for that. Must be called while holding the instance's lock.

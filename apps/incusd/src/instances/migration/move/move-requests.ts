@@ -22,7 +22,6 @@ import { resourcesOf } from '../../core/instance-resources.js';
 import type { MoveOptions } from './move-planner.js';
 import { keepsMemory } from '../../../core/keeps-memory.js';
 import { isMeantToRun } from '../../core/meant-to-run.js';
-import { MoveMemory } from './move-memory.js';
 import { MovePreviews } from './move-previews.js';
 
 /** Checks a request to move an instance, and begins the operation of a move to a different pool, project or member. */
@@ -36,7 +35,6 @@ export class MoveRequests {
     @Inject(OperationsService) private readonly operations: OperationsService,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(MovePreviews) private readonly previews: MovePreviews,
-    @Inject(MoveMemory) private readonly memory: MoveMemory,
   ) {}
 
   /** Also applies to a migration to a different server. @param newName Empty if the name stays. */
@@ -88,7 +86,7 @@ export class MoveRequests {
     const withMemory = post.live && node !== undefined && keepsMemory(instance) && isMeantToRun(instance);
     const whileRunning = post.live && !withMemory ? 'live' : target === '' ? 'refuse' : 'restart';
     if (node !== undefined) this.checks.checkTarget(instance, node, { whileRunning });
-    if (withMemory) await this.memory.require(instance, node);
+    if (withMemory) await this.placement.requireMemoryFits(instance, node);
     const changes: Changes = {
       name: newName === '' ? undefined : newName,
       project: post.project === '' ? undefined : post.project,

@@ -1,9 +1,10 @@
+import { randomBytes } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
 import { quote } from '@incus/api/values/go-text.js';
-import { Fault } from '@incus/base/fault.js';
+import { Fault, messageOf } from '@incus/base/fault.js';
 import { ifPresent } from '../../../host/files/if-present.js';
 import { type ProcessIdentity, signalProcess } from '../../../host/kernel/detached.js';
-import { copyFile, lstat, readFile } from '../../../host/lanes/files.js';
+import { copyFile, lstat, readFile, writeFile } from '../../../host/lanes/files.js';
 import { killGroup, watchProgress } from '../../../host/programs/process-group.js';
 import { allEnded } from '../../../host/programs/all-ended.js';
 import { runOk, TRANSFER } from '../../../host/programs/process.js';
@@ -15,11 +16,13 @@ import { filesOf, type LxcPaths } from '../lxc-start.js';
 import { mountTarget } from '../mount-target.js';
 import type { RunningContainer } from '../running-container.js';
 import { cgroupOptions, commonOptions, type HeldCriu, withCriu } from './criu-run.js';
+import { keepTimersRunning } from './expired-timers.js';
 import { CONSOLE, mountPointsIn, sourcesIn } from './given-mounts.js';
-import { forgetNamespace, profilesObstacle } from './guest-profiles.js';
+import { forgetNamespace } from './guest-profiles.js';
 import { forgetOuterMasters } from './mount-masters.js';
+import { saveNetworkSettings } from './network-settings.js';
 import { type Manifest, STATE_VERSION, type StateDirectory } from './state-directory.js';
-import { lastingSession, sessionObstacle } from './state-obstacles.js';
+import { silentObstacle } from './state-obstacles.js';
 import { termsOf } from './state-terms.js';
 import { saveConnections } from './tracked-connections.js';
 
@@ -30,6 +33,7 @@ export const KEPT_FILES = ['init', 'hosts', 'hostname', 'resolvConf'] as const;
 const DUMP_OPTIONS = ['--skip-in-flight', '--ghost-limit', '1G', '--timeout', '30'];
 
 const STALL_MS = 300_000;
+const ROOM_BYTES = 1024 ** 2;
 /** The size of a sparse file is not bounded by its tmpfs. */
 const KEPT_BYTES_MAX = 16 * 1024 ** 2;
 
@@ -72,9 +76,23 @@ export async function dumpContainer(paths: LxcPaths, dump: Dump): Promise<void> 
       await run.untilEnded();
     });
   } catch (error) {
+    const plain = await explained(error, state);
     await state.remove();
-    throw error;
+    throw plain;
   }
+}
+
+/** Call it before the state is removed. */
+async function explained(error: unknown, state: StateDirectory): Promise<unknown> {
+  const message = messageOf(error);
+  if (message.includes('ctty inheritance'))
+    return cannotSave('a program holds /dev/tty open, as an interactive shell of BusyBox does. End it, or restart with oci.tty=false');
+  // CRIU names neither the disk nor, when its tar fails, the cause.
+  const isFull = await writeFile(state.file('room'), randomBytes(ROOM_BYTES), { flush: true }).then(
+    () => false,
+    ({ code }: NodeJS.ErrnoException) => code === 'ENOSPC' || code === 'EDQUOT',
+  );
+  return isFull ? cannotSave('its root disk has no room for it. Raise its size') : error;
 }
 
 /** A guest that CRIU has left half way is damaged, so it ends with a CRIU that hangs. */
@@ -119,12 +137,9 @@ async function manifestOf(paths: LxcPaths, { spec, container }: Dump): Promise<M
 
 /** Adds what CRIU does not save. */
 async function complete(paths: LxcPaths, { spec, container, state }: Dump, manifest: Manifest): Promise<void> {
-  // One may have begun just before the dump.
-  const session = await lastingSession(container);
-  if (session !== undefined) throw cannotSave(sessionObstacle(session));
+  const obstacle = await silentObstacle(container);
+  if (obstacle !== undefined) throw cannotSave(obstacle);
   const { pid, startTicks } = container.record.init;
-  const profiles = await profilesObstacle(pid);
-  if (profiles !== undefined) throw cannotSave(profiles);
   for (const [index, point] of manifest.archived.entries())
     await runOk([paths.sidecarPath, 'tmpfs-archive', String(pid), startTicks, 'save', point, state.archive(index)], TRANSFER);
   const application = applicationFilesOf(paths, spec.key);
@@ -134,7 +149,11 @@ async function complete(paths: LxcPaths, { spec, container, state }: Dump, manif
     if (size > KEPT_BYTES_MAX) throw cannotSave(`its file ${quote(basename(application[name]))} is too large`);
     await copyFile(application[name], state.file(name));
   };
-  const steps = [forgetOuterMasters(state.images), forgetNamespace(state.images), saveConnections(paths.sidecarPath, spec, state)];
-  await allEnded([...steps, ...KEPT_FILES.map(keep)]);
+  await allEnded([
+    ...KEPT_FILES.map(keep),
+    ...[forgetOuterMasters, forgetNamespace, keepTimersRunning].map((correct) => correct(state.images)),
+    saveConnections(paths.sidecarPath, spec, state),
+    saveNetworkSettings(paths.sidecarPath, container.record.init, state),
+  ]);
   await state.seal(manifest);
 }

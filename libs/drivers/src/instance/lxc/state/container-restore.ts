@@ -2,10 +2,9 @@ import { dirname, join } from 'node:path';
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { deviceNumber } from '../../../host/device-number.js';
-import { ifPresent } from '../../../host/files/if-present.js';
+import { ifPresent, isPresent } from '../../../host/files/if-present.js';
 import { chargedGroups, containerGroups, type ContainerGroups, writeGroup } from '../../../host/kernel/cgroup.js';
 import { inspectProcess, type ProcessIdentity, signalProcess } from '../../../host/kernel/detached.js';
-import { existsSync } from '../../../host/lanes/blocking.js';
 import { chmod, chown, lstat, readFile, rm, writeFile } from '../../../host/lanes/files.js';
 import { allEnded } from '../../../host/programs/all-ended.js';
 import { runOk, TRANSFER } from '../../../host/programs/process.js';
@@ -24,6 +23,7 @@ import { KEPT_FILES } from './container-dump.js';
 import { cgroupOptions, commonOptions, withCriu } from './criu-run.js';
 import { CONSOLE, sourcesIn } from './given-mounts.js';
 import { profileOptions } from './guest-profiles.js';
+import { loadNetworkSettings } from './network-settings.js';
 import { delegateGroups, requireConfinedLike, setSysctls } from './restored-confinement.js';
 import { prepareStandIn, statusPipeOf } from './stand-in.js';
 import type { Manifest, StateDirectory } from './state-directory.js';
@@ -38,7 +38,7 @@ const STEP_MS = 120_000;
 const SLOWEST_BYTES_PER_MS = 2_000;
 
 /** Whether a daemon has died during a restore, before the guest could run. */
-export const wasRestoring = (paths: LxcPaths, key: string): boolean => existsSync(join(filesOf(paths, key).dir, MARK));
+export const wasRestoring = (paths: LxcPaths, key: string): Promise<boolean> => isPresent(join(filesOf(paths, key).dir, MARK));
 
 export interface SavedState {
   readonly criu: string;
@@ -94,23 +94,32 @@ export class ContainerRestore {
       command,
       dir: this.files.dir,
       log,
-      steps: ['post-restore', 'pre-resume', 'post-resume'],
+      steps: ['post-setup-namespaces', 'post-restore', 'pre-resume', 'post-resume'],
       failure: 'CRIU failed to restore the container',
+      advice: '. To boot it without its memory, start it with --stateless',
     };
     await withCriu(job, async (run) => {
       const nextStep = (limitMs: number): Promise<number> => {
         const timer = setTimeout(() => signalProcess(standIn.init, 'SIGKILL'), limitMs);
         return run.nextStep().finally(() => clearTimeout(timer));
       };
-      const pid = await nextStep(STEP_MS + this.saved.bytes / SLOWEST_BYTES_PER_MS);
+      const [readingMs, { sidecarPath }, { directory }] = [this.saved.bytes / SLOWEST_BYTES_PER_MS, this.paths, this.saved];
+      const init = inspectProcess(await nextStep(STEP_MS + readingMs));
+      if (init === undefined) throw new Fault('internal', 'The restored container has ended');
+      await loadNetworkSettings(sidecarPath, init, directory, 'before');
+      await nextStep(STEP_MS + readingMs);
       // Up to here a failure leaves the connections open, and the state as it was.
-      const loaded = loadConnections(this.paths.sidecarPath, this.spec, this.saved.directory);
-      await allEnded([loaded, setSysctls(config, pid, this.spec.privileged), delegateGroups(standIn.groups), leaveGuest(run.pid)]);
+      await allEnded([
+        loadConnections(sidecarPath, this.spec, directory),
+        loadNetworkSettings(sidecarPath, init, directory, 'after').then(() => setSysctls(config, init.pid, this.spec.privileged)),
+        delegateGroups(standIn.groups),
+        leaveGuest(run.pid),
+      ]);
       signal.throwIfAborted();
       this.requireLease();
       await nextStep(STEP_MS);
-      await requireConfinedLike(standIn.init.pid, pid, standIn.groups);
-      await this.takeOver(standIn, pid);
+      await requireConfinedLike(standIn.init.pid, init.pid, standIn.groups);
+      await this.takeOver(standIn, init);
       await run.nextStep();
       run.release();
     });
@@ -172,13 +181,11 @@ export class ContainerRestore {
   }
 
   /** From here on the restored process is the container's first, for the fence too. */
-  private async takeOver({ monitor }: StandIn, pid: number): Promise<void> {
+  private async takeOver({ monitor }: StandIn, init: ProcessIdentity): Promise<void> {
     const { key, init: program } = this.spec;
-    const init: ProcessIdentity | undefined = inspectProcess(pid);
-    if (init === undefined) throw new Fault('internal', 'The restored container has ended');
     passConfinementTo(this.files.dir, init);
     writeRunRecord(this.paths.runDir, key, init, monitor);
-    if (program.application !== undefined) await startDhcpClient(this.paths.sidecarPath, applicationFilesOf(this.paths, key), pid);
+    if (program.application !== undefined) await startDhcpClient(this.paths.sidecarPath, applicationFilesOf(this.paths, key), init.pid);
     // A member that fences itself looks for the record only once.
     this.requireLease();
     await this.queueToGuest('del');

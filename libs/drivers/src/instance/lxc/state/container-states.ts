@@ -30,9 +30,9 @@ export interface Lifecycle {
   isFrozen(ref: InstanceRef): Promise<boolean>;
 }
 
-function directoryOf({ stateKey }: ContainerSpec, path: string): StateDirectory {
-  if (stateKey === undefined) throw new Fault('internal', 'The key for saved states is missing');
-  return new StateDirectory(path, stateKey);
+function directoryOf({ state }: ContainerSpec, path: string): StateDirectory {
+  if (state === undefined) throw new Fault('internal', 'The key for saved states is missing');
+  return new StateDirectory(path, state.key);
 }
 
 /** Saves the memory of containers with CRIU, and resumes them from it (decision 151). */

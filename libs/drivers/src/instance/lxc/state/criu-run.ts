@@ -19,8 +19,9 @@ export interface CriuJob {
   readonly steps: readonly string[];
   /** The state that a dump makes. It is no longer valid if a step is refused. */
   readonly state?: string;
-  /** The start of an error message. */
+  /** The start and the end of an error message. */
   readonly failure: string;
+  readonly advice?: string;
 }
 
 export interface HeldCriu {
@@ -72,7 +73,7 @@ export async function withCriu(job: CriuJob, work: (criu: HeldCriu) => Promise<v
     const { pid, exited } = await startDetached(job.command, output, { env });
     const failed = async (how: string): Promise<never> => {
       const reason = reasonIn(await readLog(job.log)) ?? (await readLog(output)).trim().split('\n').at(-1);
-      throw new Fault('internal', `${job.failure}: ${reason || how}`);
+      throw new Fault('internal', `${job.failure}: ${reason || how}${job.advice ?? ''}`);
     };
     const criu: HeldCriu = {
       pid,

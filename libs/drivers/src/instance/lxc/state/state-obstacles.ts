@@ -14,6 +14,7 @@ import { optionsOf } from '../mount-stage.js';
 import type { RunningContainer } from '../running-container.js';
 import { type GuestProcess, guestProcesses, labelOf, namespaceOf, sessionsAmong } from './guest-processes.js';
 import { profilesObstacle } from './guest-profiles.js';
+import { networkObstacle } from './network-obstacles.js';
 
 /** A restore treats these keys as a start does. */
 const PLAIN_RAW_KEYS = /^lxc\.(console\.path|cap\.(drop|keep)|cgroup2?\.(?!dir|relative).*|environment|signal\.halt|sysctl\..*)$/;
@@ -55,15 +56,19 @@ export async function guestObstacle(spec: ContainerSpec, container: RunningConta
   for (const { device, source, recursive, made } of spec.mounts)
     if (recursive && made === undefined && (await mountPointsBelow(source)).some((point) => point !== source))
       return `the host has mounts below its disk ${quote(device)}`;
-  const session = await lastingSession(container);
-  if (session !== undefined) return sessionObstacle(session);
-  return (await sandboxObstacle(await guestProcesses(container.groups), pid)) ?? profilesObstacle(pid);
+  return (await silentObstacle(container)) ?? sandboxObstacle(await guestProcesses(container.groups), pid);
 }
 
-export const sessionObstacle = ({ name }: GuestProcess): string => `the command ${quote(name)} of an exec session is running. End it first`;
+/** CRIU would not notice these. They may begin at any time, so a dump asks again while it holds the guest. */
+export async function silentObstacle(container: RunningContainer): Promise<string | undefined> {
+  const { pid } = container.record.init;
+  const [session, ofNetwork, ofProfiles] = await Promise.all([lastingSession(container), networkObstacle(pid), profilesObstacle(pid)]);
+  if (session !== undefined) return `the command ${quote(session.name)} of an exec session is running. End it first`;
+  return ofNetwork ?? ofProfiles;
+}
 
 /** Waits a moment for the sessions to end. */
-export async function lastingSession({ groups, record }: RunningContainer): Promise<GuestProcess | undefined> {
+async function lastingSession({ groups, record }: RunningContainer): Promise<GuestProcess | undefined> {
   for (const endMs = performance.now() + SESSION_WAIT_MS; ; await pause(SESSION_POLL_MS)) {
     const [session] = sessionsAmong(await guestProcesses(groups), record.init.pid);
     if (session === undefined || performance.now() > endMs) return session;

@@ -28,7 +28,7 @@ function startTerms({ config, idmap, init: { application }, rootReadonly, rootOp
       .map((key) => `${key}=${config[key]}`);
   return digests({
     'ID map': [idmap.map((range) => Object.entries(range).sort()), isTrue(config['security.privileged']), keys(/^raw\.idmap$/)],
-    user: [application?.uid, application?.gid, application?.groups],
+    user: keys(/^oci\.(user|uid|gid|groups)$/),
     capabilities: [application?.capabilities, application?.noNewPrivileges === true],
     'system call filter': keys(/^(raw\.seccomp$|security\.syscalls\.)/),
     'kernel limits': keys(/^limits\.kernel\./),
@@ -61,6 +61,8 @@ export function termsOf(spec: ContainerSpec, files: InstanceFiles): Terms {
     'use of AppArmor': lines.some(([key, value]) => key === 'lxc.apparmor.profile' && value !== 'unconfined'),
     disks: spec.mounts.map(({ target, readonly, options }) => JSON.stringify([target, readonly, options])).sort(),
     NICs: spec.nics.map(({ name, hwaddr }) => `${name} ${hwaddr}`).sort(),
+    'sources of disks': spec.state?.disks ?? [],
+    'networks and addresses': spec.state?.nics ?? [],
   });
   return { ...startTerms(spec), ...others };
 }

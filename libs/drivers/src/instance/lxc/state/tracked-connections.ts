@@ -9,14 +9,16 @@ const FILE = 'connections';
 /** Enough for a full table. */
 const BYTES_MAX = 256 * 1024 ** 2;
 
-export async function saveConnections(sidecar: string, { meshAddresses = [] }: ContainerSpec, state: StateDirectory): Promise<void> {
+export async function saveConnections(sidecar: string, spec: ContainerSpec, state: StateDirectory): Promise<void> {
+  const { meshAddresses = [] } = spec.state ?? {};
   if (meshAddresses.length === 0) return;
   const lines = await runOk([sidecar, 'connections', 'save', ...meshAddresses], { outputBytesMax: BYTES_MAX });
   if (lines !== '') await writeFile(state.file(FILE), lines);
 }
 
 /** Leaves out those of an address that the guest no longer has. */
-export async function loadConnections(sidecar: string, { meshAddresses = [] }: ContainerSpec, state: StateDirectory): Promise<void> {
+export async function loadConnections(sidecar: string, spec: ContainerSpec, state: StateDirectory): Promise<void> {
+  const { meshAddresses = [] } = spec.state ?? {};
   const input = await ifPresent(readFile(state.file(FILE)));
   if (input !== undefined) await runOk([sidecar, 'connections', 'load', ...meshAddresses], { input });
 }
