@@ -21,6 +21,7 @@ export const BENCHMARKS = /** @type {const} */ ([
     measures: 'the import of VMs from Proxmox and VMware, beside unpacking and converting by hand',
   },
   { name: 'machines', script: 'bench:machines', measures: 'starts, commands and live migration of VMs, beside bare QEMU' },
+  { name: 'memory', script: 'bench:memory', measures: 'the pause of a container that keeps its memory, beside CRIU alone' },
   { name: 'cluster', script: 'bench:cluster', measures: 'clusters, beside stock ones' },
   {
     name: 'fleet',

@@ -17,7 +17,7 @@ jest.setTimeout(900_000);
 const ADDRESS = '10.0.0.100';
 /** Not the guest's own port, so the member must know the connection to translate its packets. */
 const PORT = 4000;
-const PATIENCE_MS = 90_000;
+const PATIENCE_MS = 30_000;
 const SIDES = ['source', 'target'] as const;
 const TIMED_KILLS = Number(process.env['INCUS_TEST_KILLS'] ?? 4);
 
@@ -62,7 +62,7 @@ async function expectRunsOnce(bootsBefore: number): Promise<void> {
   await until(() => admin.ok('incus list app -f csv -c s') === 'RUNNING', PATIENCE_MS, 'its status', 200);
   expect([pair.runsOn(home, 'app'), pair.runsOn(otherThan(home), 'app')]).toEqual([true, false]);
   expect(boots()).toBe(bootsBefore + (hasResumed ? 0 : 1));
-  console.info(`${expect.getState().currentTestName}: ${hasResumed ? 'resumed' : 'booted'} on the ${home === sides.source ? 'source' : 'target'}`);
+  process.stderr.write(`OUTCOME ${expect.getState().currentTestName}: ${hasResumed ? 'resumed' : 'booted'} on the ${home === sides.source ? 'source' : 'target'}\n`);
 }
 
 describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a container that moves with its memory', () => {
@@ -85,7 +85,8 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
     value = await findValue();
     sides = { source: cluster.serverOf('app'), target: otherThan(cluster.serverOf('app')) };
     // A daemon's first plan runs its trial of CRIU, which the hook must not hold.
-    await until(() => pair.member('m1').incus(['move', 'app', '--target', sides.target, '--dry-run']).status === 0, PATIENCE_MS, 'a plan', 500);
+    const plan = ['move', 'app', '--target', sides.target, '--dry-run'];
+    await until(() => pair.member('m1').incus(plan, { client: 'ours' }).status === 0, PATIENCE_MS, 'a plan', 500);
     client = connect();
     await ask('true');
   });
@@ -120,14 +121,14 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
 
   test.each(['network-lock', 'post-dump', 'pre-restore', 'post-restore'])('keeps its connection on the source if CRIU fails at %s', async (step) => {
     hook.failAt(step);
-    expect(admin.fails(`incus move app --target ${sides.target}`)).toContain('CRIU failed');
+    expect(admin.refused(`incus move app --target ${sides.target}`)).toContain('CRIU failed');
     expect([cluster.serverOf('app'), await ask('echo $VALUE')]).toEqual([sides.source, value]);
   });
 
   test.each(['post-dump', 'post-restore'])('is restarted by an evacuation if CRIU fails at %s, with a warning', async (step) => {
     hook.failAt(step);
     const onSource = cluster.shellOn(sides.source);
-    expect(onSource.ok(`incus cluster evacuate --force ${sides.source}`)).toMatch(/"app" restarts.*CRIU failed/);
+    expect(onSource.ok(`incus cluster evacuate --force ${sides.source}`)).toMatch(/"app" (restarts|has started without its memory).*CRIU failed/);
     const booted = await findValue();
     expect([cluster.serverOf('app'), booted === value]).toEqual([sides.target, false]);
     onSource.ok(`incus cluster restore --force ${sides.source}`);
@@ -137,7 +138,7 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
   test('an open session is in the plans', async () => {
     const session = pair.member('m1').incusInBackground(['exec', 'app', '--', 'sleep', '4242']);
     await until(async () => (await ask('pidof sleep')) !== '', PATIENCE_MS, 'the session');
-    expect(admin.fails(`incus move app --target ${sides.target} --dry-run`)).toContain('exec session');
+    expect(admin.refused(`incus move app --target ${sides.target} --dry-run`)).toContain('exec session');
     expect(admin.ok(`incus query /1.0/x-plans/evacuation/${sides.source}`)).toMatch(/needs a restart: .*exec session/);
     await ask('killall sleep');
     await session;

@@ -119,7 +119,7 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
   });
 
   test('it keeps a kernel limit, its own sysctls, and the limits of its NIC', async () => {
-    const guest = await site.launch('test:app', 'limits.kernel.nofile=777', '-d eth0,limits.max=10Mbit');
+    const guest = await site.launch('test:app', 'limits.kernel.nofile=777', '-d eth0,limits.ingress=10Mbit');
     await guest.shell.ask('cd /proc/sys/net; echo 999 >core/somaxconn; echo 500 >ipv4/ip_unprivileged_port_start');
     await guest.shell.ask('echo 600 900 >ipv4/ip_local_port_range');
     await site.cycle(guest);
@@ -247,7 +247,7 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
 
   test('a lack of memory is named as the reason of its end', async () => {
     const { name, shell } = await restored('test:app', 'limits.memory=32MiB', 'limits.memory.swap=false');
-    console.log(await shell.ask('cat /proc/$MAIN/oom_score_adj; echo 1000 >/proc/$MAIN/oom_score_adj; dd if=/dev/zero of=/dev/null bs=100M count=1; ps; cat /proc/meminfo | head -1'));
+    shell.send('echo 1000 >/proc/$MAIN/oom_score_adj; head -c 100000000 /dev/zero >/dev/shm/large');
     await site.untilStopped(name);
     expect(site.ends(name)[0]).toMatchObject({ reason: 'out-of-memory', memory_limit: '32MiB' });
   });
@@ -382,10 +382,12 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
   async function expectArrivesWithoutMemory(...lines: readonly string[]): Promise<void> {
     const guest = await site.launch('test:app');
     const { name } = guest;
-    const inNames = (line: string): string => line.replaceAll('%', name).replaceAll('$DIR', site.daemon.dir);
+    const inNames = (line: string): string => line.replaceAll('%', name).replaceAll('$DIR', site.daemon.dir).replace('$ADDRESS', guest.address);
     for (const line of ['snapshot create --stateful % one', 'stop --stateful %', ...lines]) site.incus(inNames(line));
     expect(site.refusal(`query -X PUT /1.0/instances/${name}/state -d {"action":"start","stateful":true} --wait`)).toContain('state');
     site.incus(`start ${name}`);
+    // A copy has a new MAC address.
+    execFileSync('ip', ['neighbour', 'flush', 'dev', 'memory0']);
     await expectBooted(guest);
     expect(existsSync(site.statePath(name))).toBe(false);
     expect(site.refusal(`snapshot restore --stateful ${name} one`)).toMatch(/stateless|does not exist/);
@@ -394,7 +396,7 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
 
   test('an import has no memory', () => expectArrivesWithoutMemory('export % $DIR/%.tar.gz', 'delete %', 'import $DIR/%.tar.gz'));
 
-  test('a copy has no memory', () => expectArrivesWithoutMemory('copy % copy', 'delete %', 'rename copy %'));
+  test('a copy has no memory', () => expectArrivesWithoutMemory('copy % copy', 'delete %', 'rename copy %', 'config device set % eth0 ipv4.address=$ADDRESS'));
 
   testUnless(lacks('restic'))('a backup has no memory', () => {
     writeFileSync(join(site.daemon.dir, 'password'), 'a password for the test');

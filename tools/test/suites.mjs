@@ -219,7 +219,7 @@ export const SUITES = [
     INSTANCES,
     STORAGE,
   ),
-  slow('release/container-memory', release('container-memory.'), INSTANCES, 'CRIU'),
+  slow('release/container-memory', release('container-memory'), [...INSTANCES, ...CLUSTER, ...FAILOVERS], 'CRIU', 'stack servers'),
   slow('release/instance-faults', release('kill-nine. stalled-routes. storage-drivers.'), [...INSTANCES, ...BACKUPS]),
   forRelease('imports', 'guest-import', INSTANCES, STORAGE, CLIENTS),
   forRelease('journeys', 'journey-', CONSOLE, CLIENTS, daemon('stacks/ protection/ tasks/')),

@@ -21,8 +21,7 @@ export type EvacuationStep =
   | { readonly kind: 'stateful-stop' }
   /** @param isLive It runs, and runs on. @param isRefresh It runs, stops for the last changes, and starts again. Default: it is stopped. */
   | { readonly kind: 'move'; readonly to: string; readonly isLive?: boolean; readonly isRefresh?: boolean; readonly group?: MovedGroup }
-  /** @param needsMemory If it does not resume from its saved state, it stays stopped. */
-  | { readonly kind: 'start'; readonly needsMemory?: boolean };
+  | { readonly kind: 'start' };
 
 export interface MovableInstance {
   readonly id: number;

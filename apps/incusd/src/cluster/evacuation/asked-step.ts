@@ -9,10 +9,8 @@ const LIVE_MOVE = 'live-move';
 const REFRESH_MOVE = 'refresh-move';
 const GROUP_MOVE = 'group-move';
 const GROUP_RETURN = 'group-return';
-const RESUME = 'resume';
 
 function kindOf(step: EvacuationStep): string {
-  if (step.kind === 'start' && step.needsMemory === true) return RESUME;
   if (step.kind !== 'move') return step.kind;
   if (step.group !== undefined) return step.group.isWayBack === true ? GROUP_RETURN : GROUP_MOVE;
   return step.isLive === true ? LIVE_MOVE : step.isRefresh === true ? REFRESH_MOVE : step.kind;
@@ -33,7 +31,6 @@ export function stepOf({ kind, grace_ms: graceMs, to, group: ids = [] }: AskedSt
   if (kind === LIVE_MOVE) return { kind: 'move', to, isLive: true };
   if (kind === REFRESH_MOVE) return { kind: 'move', to, isRefresh: true };
   if (kind === GROUP_MOVE || kind === GROUP_RETURN) return { kind: 'move', to, group: { ids, isWayBack: kind === GROUP_RETURN } };
-  if (kind === RESUME) return { kind: 'start', needsMemory: true };
   if (kind === 'start' || kind === 'stateful-stop') return { kind };
   throw invalid(`Unknown step ${JSON.stringify(kind)}`);
 }

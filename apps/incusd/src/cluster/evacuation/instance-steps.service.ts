@@ -1,6 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { quote } from '@incus/api/values/go-text.js';
-import { Fault, messageOf, notFound } from '@incus/base/fault.js';
+import { Fault, notFound } from '@incus/base/fault.js';
 import { unreachable } from '@incus/base/invariant.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
@@ -12,19 +11,13 @@ import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js'
 import { InstanceMover } from '../../instances/core/instance-move.port.js';
 import { MaintenancePower } from '../../instances/lifecycle/maintenance-power.service.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
-import { Log } from '../../core/log.js';
-import { isUnanswered } from '../../core/member/unanswered.js';
-import { keepsMemory, type MemoryWish } from '../../core/keeps-memory.js';
-import type { MoveOptions } from '../../instances/migration/move/move-planner.js';
 import { StoreOf } from '../../core/store.port.js';
-
-export type GroupMoveOptions = Pick<MoveOptions, 'memory'> & { readonly signal: AbortSignal };
 
 /** What the evacuation of a member does to single instances, on the member that has them. Every step may be repeated. */
 @Injectable()
 export class InstanceSteps {
   /** Set by replication. */
-  moveGroup: (caller: Caller | undefined, group: MovedGroup, target: NodeRecord, how: GroupMoveOptions) => Promise<void> = () =>
+  moveGroup: (caller: Caller | undefined, group: MovedGroup, target: NodeRecord, signal: AbortSignal) => Promise<void> = () =>
     Promise.reject(new Error('Replication is not set up'));
 
   constructor(
@@ -33,7 +26,6 @@ export class InstanceSteps {
     @Inject(MaintenancePower) private readonly power: MaintenancePower,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @InstanceMover private readonly mover: InstanceMover,
-    @Log private readonly log: Log,
   ) {}
 
   /** @throws Fault */
@@ -52,7 +44,7 @@ export class InstanceSteps {
         return this.move(caller, instance, step, signal);
       case 'start':
         await this.runtime.untilPromoted(instance);
-        if (!this.runtime.isRunning(id)) await this.power.startAgain(caller, instance, signal, step.needsMemory);
+        if (!this.runtime.isRunning(id)) await this.power.startAgain(caller, instance, signal);
         return;
       default:
         return unreachable(step, 'step');
@@ -67,20 +59,7 @@ export class InstanceSteps {
   ): Promise<void> {
     const target = await this.store.read((view) => findNode(view, to));
     if (target === undefined || target.state === 'pending') throw notFound('Cluster member not found', coded('missing cluster member'));
-    const move = (memory?: MemoryWish): Promise<void> =>
-      group === undefined
-        ? this.mover.moveAway(caller, instance, target, { isLive, isRefresh, memory, signal })
-        : this.moveGroup(caller, group, target, { memory, signal });
-    const keepers = this.store
-      .readNow((view) => (group?.ids ?? [instance.id]).flatMap((id) => findInstanceById(view, id) ?? []))
-      .filter((one) => keepsMemory(one) && this.runtime.isRunning(one.id));
-    if (keepers.length === 0) return move();
-    await move('wanted').catch((error: unknown) => {
-      // The target may have failed to restore them. They have then resumed here.
-      if (signal.aborted || isUnanswered(error) || !keepers.every(({ id }) => this.runtime.isRunning(id))) throw error;
-      caller?.warn?.(`Instance ${quote(instance.name)} restarts, because its move with its memory has failed. ${messageOf(error)}`);
-      this.log.warn({ reason: messageOf(error), instance: instance.name }, 'a container restarts for its move');
-      return move();
-    });
+    if (group !== undefined) return this.moveGroup(caller, group, target, signal);
+    await this.mover.moveAway(caller, instance, target, { isLive, isRefresh, signal });
   }
 }

@@ -39,29 +39,23 @@ export class StepRouter {
       throw new Fault('unavailable', `Cluster member "${instance.location}" cannot be reached`);
     // Members take such steps for administrators only. The rights of others have been checked.
     const asking = caller !== undefined && isUnlimited(caller) ? caller : undefined;
-    await this.peers.ended(node, await this.peers.call(node, 'instanceStep', askedOf(id, step), { caller: asking }), asking);
+    const begun = await this.peers.call(node, 'instanceStep', askedOf(id, step), { caller: asking });
+    await this.peers.ended(node, begun, asking, caller?.warn);
   }
 
   /**
    * Starts those that are meant to run, in the order of their dependencies. Containers with their memory go first, and wait for nothing.
    * @throws Fault of the first that fails, after trying all
    */
-  async resume(
-    caller: Caller | undefined,
-    instances: readonly InstanceRecord[],
-    signal: AbortSignal,
-    { needsMemory = false } = {},
-  ): Promise<void> {
+  async resume(caller: Caller | undefined, instances: readonly InstanceRecord[], signal: AbortSignal): Promise<void> {
     const due = new Map(instances.filter((one) => isMeantToRun(one) && !isStartProtected(one)).map(({ id, name }) => [id, name]));
     const failures: Error[] = [];
     const isSaved = (now: InstanceRecord | undefined): boolean => now?.stateful === true && keepsMemory(now);
     const saved = this.store.readNow((view) => [...due.keys()].filter((id) => isSaved(findInstanceById(view, id))));
     const start = (id: number): Promise<void> =>
-      this.carryOut(caller, id, { kind: 'start', ...(needsMemory && saved.includes(id) && { needsMemory }) }, signal).catch(
-        (error: unknown) => {
-          failures.push(faultFrom(`Instance ${quote(due.get(id) ?? '')} does not start`, error));
-        },
-      );
+      this.carryOut(caller, id, { kind: 'start' }, signal).catch((error: unknown) => {
+        failures.push(faultFrom(`Instance ${quote(due.get(id) ?? '')} does not start`, error));
+      });
     await Promise.all(saved.map(start));
     await this.order.run(
       [...due.keys()].filter((id) => !saved.includes(id)),

@@ -274,7 +274,7 @@ export class Peers {
    * Waits until an operation of another member is over, for as long as that takes.
    * @throws Fault `unavailable` when the member cannot be asked any more, else what the operation failed of
    */
-  async ended(node: NodeRecord, operation: OperationRecord, caller?: Caller): Promise<void> {
+  async ended(node: NodeRecord, operation: OperationRecord, caller?: Caller, warn?: Caller['warn']): Promise<void> {
     const path = `/1.0/operations/${operation.id}`;
     let now = operation;
     while (!isFinalStatus(now.status_code)) {
@@ -289,6 +289,8 @@ export class Peers {
         throw faultFrom('The operation may have succeeded', cause);
       }
     }
+    const warning = now.metadata?.['x_warning'];
+    if (typeof warning === 'string') warn?.(warning);
     if (now.err !== '') throw new Fault('internal', now.err, mendedBy(now));
   }
 

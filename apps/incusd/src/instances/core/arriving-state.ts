@@ -10,12 +10,18 @@ export interface Destination {
   readonly projectConfig: ConfigMap;
 }
 
+/** A snapshot that an instance has not taken itself. A container resumes only from its own memory (decision 151). */
+export const asArrived = <T extends { readonly stateful: boolean }>(snapshot: T, type: InstanceType): T => ({
+  ...snapshot,
+  stateful: snapshot.stateful && !INSTANCE_TYPES[type].sharesKernel,
+});
+
 /**
  * Whether the saved state of such a snapshot can be restored. Restricted projects refuse it, because saved state sets the size of the VM
  * regardless of limits. That of a container never can: it is input to a program that runs as root.
  */
-export function staysStateful({ stateful }: { readonly stateful: boolean }, { type, projectConfig }: Destination): boolean {
-  return stateful && !INSTANCE_TYPES[type].sharesKernel && !isTrue(projectConfig['restricted']);
+export function staysStateful(snapshot: { readonly stateful: boolean }, { type, projectConfig }: Destination): boolean {
+  return asArrived(snapshot, type).stateful && !isTrue(projectConfig['restricted']);
 }
 
 /** The same rule for a live migration from a different server. @throws Fault `forbidden` */

@@ -2,7 +2,6 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Caller } from '../../core/access/caller.js';
 import { port } from '../../core/port.js';
-import type { MemoryWish } from '../../core/keeps-memory.js';
 
 /** Moves instances to other members of the cluster. Call it on the member that has the instance. */
 export interface InstanceMover {
@@ -17,7 +16,7 @@ export interface InstanceMover {
     caller: Caller | undefined,
     instance: InstanceRecord,
     target: NodeRecord,
-    how: { readonly isLive: boolean; readonly isRefresh?: boolean; readonly memory?: MemoryWish | undefined; readonly signal: AbortSignal },
+    how: { readonly isLive: boolean; readonly isRefresh?: boolean; readonly signal: AbortSignal },
   ): Promise<void>;
 }
 export const InstanceMover = port('InstanceMover');

@@ -21,6 +21,7 @@ import type { NewInstancePlan } from './new-instance-planner.js';
 import type { Arrivals } from '../../storage/dependents/dependent-arrivals.js';
 import { ChangeRunner } from '../../core/changes/change-runner.js';
 import { isLifetimeKey, lifetimeOf } from '@incus/api/instances/lifetime.js';
+import { asArrived } from '../core/arriving-state.js';
 
 /** The parts of a creation that depend on the source of the instance. */
 export interface InstanceContent {
@@ -94,7 +95,7 @@ export class NewInstanceWriter {
   ): Promise<void> {
     const instanceId = await insertInstance(tx, instance);
     patchInstanceConfig(tx, instanceId, lifetime(tx));
-    for (const snapshot of content.snapshots) await insertInstanceSnapshot(tx, { ...snapshot, instanceId });
+    for (const snapshot of content.snapshots) await insertInstanceSnapshot(tx, { ...asArrived(snapshot, instance.type), instanceId });
     await content.insertVolumeRows(tx);
     const context = { type: instance.type, 'storage-pool': volume.pool, location: this.memberName() };
     tx.emit(eventOf(caller, 'instance-created', volume, context));

@@ -100,10 +100,16 @@ export class SavedMemory {
     const driver = this.require(instance, 'stop');
     await this.runtime.requireNoReader(instance.id, 'stop');
     const spec = await this.withFacts(instance, await runningSpec(this.runtime, this.specs, instance));
-    await driver.saveState(spec, fileOf(spec), signal, async () => {
+    let isRecorded = false;
+    const record = async (): Promise<void> => {
       // After a power cut, the memory must not meet files that lack its last writes.
       if (instance.type === 'container') await this.volumes.writeBack(this.specs.volumeOf(instance), attachedVolumes(instance));
       await this.record(instance, true);
+      isRecorded = true;
+    };
+    await driver.saveState(spec, fileOf(spec), signal, record).catch(async (error: unknown) => {
+      if (isRecorded && !(await isComplete(spec))) await this.record(instance, false);
+      throw error;
     });
   }
 

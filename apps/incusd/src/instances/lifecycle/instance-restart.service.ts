@@ -41,6 +41,6 @@ export class InstanceRestartService {
   startAfterFailure(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void> {
     const start = (isStateful: boolean): Promise<void> =>
       this.starts.start(caller, instance, signal.aborted ? this.operations.untilDrained() : signal, { isStateful });
-    return instance.stateful ? resumeOrBoot({ caller, log: this.log }, instance, start) : start(false);
+    return instance.stateful ? resumeOrBoot(caller, instance, start, this.log) : start(false);
   }
 }

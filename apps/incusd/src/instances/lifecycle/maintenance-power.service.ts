@@ -77,11 +77,11 @@ export class MaintenancePower {
     });
   }
 
-  /** An instance with a saved state resumes from it. Safe to repeat. @param needsMemory If that fails, it stays stopped. */
-  async startAgain(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal, needsMemory = false): Promise<void> {
+  /** An instance with a saved state resumes from it. Safe to repeat. */
+  async startAgain(caller: Caller | undefined, instance: InstanceRecord, signal: AbortSignal): Promise<void> {
     const stateful = (await this.memory.has(instance)) && isTrue(instance.expandedConfig['migration.stateful']);
     const start = (isStateful: boolean): Promise<void> => this.power.ensureRunning(caller, instance, signal, isStateful);
-    return stateful && !needsMemory ? resumeOrBoot({ caller, log: this.log }, instance, start) : start(stateful);
+    return stateful ? resumeOrBoot(caller, instance, start, this.log) : start(false);
   }
 
   private async endWithin(instance: InstanceRecord, graceMs: number): Promise<void> {

@@ -13,6 +13,7 @@ import { eventOf } from '../core/instance-events.js';
 import { adoptedConfig, withOwnIdentity } from '../core/own-identity.js';
 import type { FoundInstance, ScannedPool } from './pool-scan.service.js';
 import { type LostRoute, routesForArrival } from '../core/own-routes.js';
+import { asArrived } from '../core/arriving-state.js';
 
 /** A recovered instance, as it will be stored. */
 export interface Recovered {
@@ -43,7 +44,7 @@ export async function insertRecovered(
       name: snapshot.name,
       createdAt: snapshot.createdAt ?? instance.createdAt,
       expiresAt: snapshot.expiresAt,
-      stateful: snapshot.stateful,
+      stateful: asArrived(snapshot, type).stateful,
       description: snapshot.description,
       config: adoptedConfig(snapshot.config, instance.config),
       devices: withRootDisk(snapshot, { pool: pool.spec.name, profiles }),

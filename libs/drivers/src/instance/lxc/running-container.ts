@@ -37,7 +37,7 @@ export interface RunningContainer {
   /** Set for a failed start, whose stop is not reported: the daemon never saw the container run. */
   silent: boolean;
   /** The driver has killed it, so its end is no crash. */
-  isKilled?: true;
+  isKilled?: boolean;
   /** Resolves when its processes are gone. */
   readonly ended: Promise<void>;
 }

@@ -45,12 +45,12 @@ export class InstanceMoves implements InstanceMover {
     caller: Caller | undefined,
     instance: InstanceRecord,
     target: NodeRecord,
-    { isLive, isRefresh = false, memory, signal }: Parameters<InstanceMover['moveAway']>[3],
+    { isLive, isRefresh = false, signal }: Parameters<InstanceMover['moveAway']>[3],
   ): Promise<void> {
     return this.move(caller, instance, target.name, {
       signal,
       isRefresh,
-      memory,
+      memory: isRefresh ? 'wanted' : undefined,
       isScheduled: true,
       whileRunning: isLive ? 'live' : isRefresh ? 'restart' : 'refuse',
     });
@@ -74,7 +74,8 @@ export class InstanceMoves implements InstanceMover {
     const signal = options.signal ?? new AbortController().signal;
     const target = await this.checks.member(toMember);
     const copied = await this.throughCopy(caller, given.id, target, options);
-    if (copied?.wasRunning === true) await this.targetStart.startOrTakeBack(caller, copied.instance, target, signal, { refresh: true });
+    const start = { signal, mayBoot: options.memory === 'wanted' };
+    if (copied?.wasRunning === true) await this.targetStart.startOrTakeBack(caller, copied.instance, target, start, { refresh: true });
     if (copied !== undefined) return;
     const moved = await this.runtime.exclusive(given.id, 'move', async () => {
       const instance = await this.checks.checkLocked(given.id, target, options);
@@ -93,7 +94,7 @@ export class InstanceMoves implements InstanceMover {
         throw wasRunning ? await afterRestart(error, this.restarts.startHere(caller, given.id, signal)) : error;
       }
     });
-    if (moved.wasRunning) await this.targetStart.startOrTakeBack(caller, moved.instance, target, signal);
+    if (moved.wasRunning) await this.targetStart.startOrTakeBack(caller, moved.instance, target, start);
     await this.targetStart.deleteSnapshots(moved.instance, target, moved.unwanted);
   }
 }

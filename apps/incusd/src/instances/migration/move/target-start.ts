@@ -15,6 +15,7 @@ import { Retries } from '../../../core/retries.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { PLAIN_START } from '../../lifecycle/power-actions.js';
+import { resumeOrBoot } from '../../lifecycle/resume-or-boot.js';
 import { SpecBuilder } from '../../spec/spec-builder.js';
 import { MoveRestarts } from './move-restarts.js';
 import { isUnanswered } from '../../../core/member/unanswered.js';
@@ -40,15 +41,18 @@ export class TargetStart {
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
-  /** @param before The instance before the move. @throws Fault if it does not start on the target */
+  /**
+   * @param before The instance before the move. @param how.mayBoot A container that does not resume there boots there.
+   * @throws Fault if it does not start on the target
+   */
   async startOrTakeBack(
     caller: Caller | undefined,
     before: InstanceRecord,
     target: NodeRecord,
-    signal: AbortSignal,
+    { signal, mayBoot }: { readonly signal: AbortSignal; readonly mayBoot: boolean },
     wayBack: WayBack = {},
   ): Promise<void> {
-    await this.startThere(caller, before.id, target).catch(async (error: unknown) => {
+    await this.startThere(caller, before.id, target, mayBoot).catch(async (error: unknown) => {
       if (isUnanswered(error)) throw this.startLater(before.id, target, error);
       await this.takeBack(caller, before, target, signal, wayBack).catch((cause: unknown) => {
         throw new Fault('internal', `${messageOf(error)}. Moving it back also failed: ${messageOf(cause)}`, {}, { cause });
@@ -70,11 +74,13 @@ export class TargetStart {
     }
   }
 
-  private async startThere(caller: Caller | undefined, id: number, target: NodeRecord): Promise<void> {
+  private async startThere(caller: Caller | undefined, id: number, target: NodeRecord, mayBoot: boolean): Promise<void> {
     const instance = await this.store.read((view) => findInstanceById(view, id));
     if (instance === undefined) throw notFound('Instance not found', coded('no-instance'));
-    const body = { ...PLAIN_START, stateful: instance.stateful };
-    await this.askFor(target, { method: 'PUT', path: pathOf(instance, '/state'), body }, caller).catch((error: unknown) => {
+    const start = (stateful: boolean): Promise<void> =>
+      this.askFor(target, { method: 'PUT', path: pathOf(instance, '/state'), body: { ...PLAIN_START, stateful } }, caller);
+    const started = instance.stateful && mayBoot ? resumeOrBoot(caller, instance, start) : start(instance.stateful);
+    await started.catch((error: unknown) => {
       throw faultFrom(`The instance does not start on cluster member "${target.name}"`, error);
     });
   }
@@ -87,7 +93,7 @@ export class TargetStart {
       const now = read();
       // It has been started, stopped or moved since.
       if (now?.nodeId !== target.id || now.lastUsedAt !== lastUsedAt || now.config['volatile.last_state.power'] !== 'RUNNING') return;
-      await this.startThere(undefined, id, target).catch((error: unknown) => (isUnanswered(error) ? Promise.reject(error) : undefined));
+      await this.startThere(undefined, id, target, true).catch((error: unknown) => (isUnanswered(error) ? Promise.reject(error) : undefined));
     };
     this.lateStarts.later(id, start, LATE_START_PAUSE_MS);
     const message = `The move is saved but not in effect: the instance starts when member "${target.name}" answers again`;

@@ -40,6 +40,7 @@ import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { LiveUpdate } from '../../update/live-update.service.js';
 import { withRenames } from '../../core/renamed-references.js';
 import type { RefreshPlan } from './refresh-planner.js';
+import { asArrived } from '../../core/arriving-state.js';
 
 /** A snapshot that a refreshed instance gets. */
 export interface ArrivingSnapshot {
@@ -124,7 +125,7 @@ export class InstanceRefresh {
       await setInstanceStateful(tx, instance.id, false);
       const { id: volumeId } = getStorageVolume(tx, volume);
       for (const { row, volume: described } of arriving) {
-        await insertInstanceSnapshot(tx, { ...row, instanceId: instance.id, config: adoptedConfig(row.config, after.config) });
+        await insertInstanceSnapshot(tx, { ...asArrived(row, instance.type), instanceId: instance.id, config: adoptedConfig(row.config, after.config) });
         await insertVolumeSnapshot(tx, { volumeId, name: row.name, ...described, createdAt: row.createdAt, expiresAt: undefined });
         tx.emit(snapshotEvent(caller, 'instance-snapshot-created', instance, row.name));
       }

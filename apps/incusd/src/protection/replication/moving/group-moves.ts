@@ -9,7 +9,6 @@ import { sharedRootObstacle, volumeObstacle } from '@incus/db/repositories/repli
 import type { Caller } from '../../../core/access/caller.js';
 import { InstanceRuntime } from '../../../instances/core/instance-runtime.js';
 import type { MoveOptions } from '../../../instances/migration/move/move-planner.js';
-import type { GroupMoveOptions } from '../../../cluster/evacuation/instance-steps.service.js';
 import { StepRouter } from '../../../cluster/evacuation/step-router.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
@@ -34,29 +33,28 @@ export class GroupMoves {
   ) {}
 
   /** @throws Fault. The instances then run where they were, unless it says otherwise. */
-  move(caller: Caller | undefined, group: MovedGroup, target: NodeRecord, how: GroupMoveOptions): Promise<void> {
+  move(caller: Caller | undefined, group: MovedGroup, target: NodeRecord, signal: AbortSignal): Promise<void> {
     const ids = group.ids.toSorted((a, b) => a - b);
     return nested(
       ids,
       (id, inner) => this.runtime.moving(id, inner),
-      () => againAfterRename(this.store, ids, how.signal, () => this.moveNow(caller, group, target, how)),
+      () => againAfterRename(this.store, ids, signal, () => this.moveNow(caller, group, target, signal)),
     );
   }
 
-  private async moveNow(caller: Caller | undefined, group: MovedGroup, target: NodeRecord, how: GroupMoveOptions): Promise<void> {
+  private async moveNow(caller: Caller | undefined, group: MovedGroup, target: NodeRecord, signal: AbortSignal): Promise<void> {
     const { ids, isWayBack } = group;
     const stopped: InstanceRecord[] = [];
     // A cancel must not leave them stopped.
-    const resume = (needsMemory = false): Promise<void> =>
-      this.steps.resume(caller, stopped, new AbortController().signal, { needsMemory });
+    const resume = (): Promise<void> => this.steps.resume(caller, stopped, new AbortController().signal);
     try {
-      await this.transfer(caller, ids, target, how, (instance) => void stopped.unshift(instance));
+      await this.transfer(caller, ids, target, signal, (instance) => void stopped.unshift(instance));
     } catch (error) {
       throw await afterRestart(error, resume());
     }
     if (isWayBack === true) return;
     try {
-      await resume(true);
+      await resume();
     } catch (error) {
       if (isUnanswered(error)) throw faultFrom(`The instances have moved to member ${quote(target.name)}, which does not answer`, error);
       await this.takeBack(caller, ids, error);
@@ -68,10 +66,10 @@ export class GroupMoves {
     caller: Caller | undefined,
     ids: readonly number[],
     target: NodeRecord,
-    { signal, memory }: GroupMoveOptions,
+    signal: AbortSignal,
     onStop: (instance: InstanceRecord) => void,
   ): Promise<void> {
-    const options: MoveOptions = { signal, memory, isRefresh: true, isScheduled: true, whileRunning: 'restart' };
+    const options: MoveOptions = { signal, memory: 'wanted', isRefresh: true, isScheduled: true, whileRunning: 'restart' };
     const copied: number[] = [];
     for (const id of ids) {
       const plan = await this.store.read((view) => planOn(view, id, this.thisMember.id));

@@ -96,7 +96,7 @@ export class ContainerRestore {
       log,
       steps: ['post-setup-namespaces', 'post-restore', 'pre-resume', 'post-resume'],
       failure: 'CRIU failed to restore the container',
-      advice: '. To boot it without its memory, start it with --stateless',
+      advice: '. To do without its memory, use --stateless',
     };
     await withCriu(job, async (run) => {
       const nextStep = (limitMs: number): Promise<number> => {

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { machine } from 'node:os';
 import { join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
+import { isRunning } from '../../../host/kernel/detached.js';
 import { mkdir, rm } from '../../../host/lanes/files.js';
 import { cannotSave } from '../../capabilities/process-saving.js';
 import type { InstanceHandle, InstanceRef } from '../../driver.js';
@@ -82,7 +83,10 @@ export class ContainerStates {
       await dump.whileHeld();
       if (!dump.leavesRunning) container.isKilled = true;
     };
-    await dumpContainer(this.paths, { ...dump, container, whileHeld });
+    await dumpContainer(this.paths, { ...dump, container, whileHeld }).catch((error: unknown) => {
+      if (isRunning(container.record.init)) container.isKilled = false;
+      throw error;
+    });
     if (!dump.leavesRunning) await container.ended;
   }
 

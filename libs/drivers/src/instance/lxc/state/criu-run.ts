@@ -135,8 +135,8 @@ function arrival(): { readonly promise: Promise<number>; readonly resolve: (pid:
   return { promise: new Promise<number>((settle) => (resolve = settle)), resolve };
 }
 
-/** CRIU logs these errors and goes on. */
-const HARMLESS = /RLIMIT|kerndat\.c/;
+/** CRIU goes on after these errors, or a later one says more. */
+const HARMLESS = /RLIMIT|kerndat\.c|exited, status=/;
 
 /** The first error in a log of CRIU. It may quote names that the guest has chosen. */
 export function reasonIn(log: string): string | undefined {

@@ -1,0 +1,4 @@
+/** `npm run bench:memory`: see memory.ts. */
+import { runBundled } from '../harness/bundled.mjs';
+
+await runBundled('test/bench/memory.ts');
