@@ -137,7 +137,8 @@ export class Guest {
   /** Call it before the attempts. It does nothing unless the daemon `resumes`. @throws Unsaved */
   async resume(): Promise<void> {
     if (!this.bed.daemon.resumes) return;
-    const request = (action: string): Promise<void> => this.bed.operate('PUT', `${this.url}/state`, { action, stateful: true }, this.project);
+    const request = (action: string): Promise<void> =>
+      this.bed.operate('PUT', `${this.url}/state`, { action, stateful: true }, this.project);
     await request('stop').catch((error: unknown) => {
       throw /cannot be saved|CRIU failed to save/.test(messageOf(error)) ? new Unsaved(messageOf(error)) : error;
     });

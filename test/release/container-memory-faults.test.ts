@@ -62,7 +62,6 @@ async function expectRunsOnce(bootsBefore: number): Promise<void> {
   await until(() => admin.ok('incus list app -f csv -c s') === 'RUNNING', PATIENCE_MS, 'its status', 200);
   expect([pair.runsOn(home, 'app'), pair.runsOn(otherThan(home), 'app')]).toEqual([true, false]);
   expect(boots()).toBe(bootsBefore + (hasResumed ? 0 : 1));
-  process.stderr.write(`OUTCOME ${expect.getState().currentTestName}: ${hasResumed ? 'resumed' : 'booted'} on the ${home === sides.source ? 'source' : 'target'}\n`);
 }
 
 describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a container that moves with its memory', () => {
@@ -119,16 +118,21 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
     expect(await ask('echo $VALUE')).toBe(value);
   });
 
-  test.each(['network-lock', 'post-dump', 'pre-restore', 'post-restore'])('keeps its connection on the source if CRIU fails at %s', async (step) => {
-    hook.failAt(step);
-    expect(admin.refused(`incus move app --target ${sides.target}`)).toContain('CRIU failed');
-    expect([cluster.serverOf('app'), await ask('echo $VALUE')]).toEqual([sides.source, value]);
-  });
+  test.each(['network-lock', 'post-dump', 'pre-restore', 'post-restore'])(
+    'keeps its connection on the source if CRIU fails at %s',
+    async (step) => {
+      hook.failAt(step);
+      expect(admin.refused(`incus move app --target ${sides.target}`)).toContain('CRIU failed');
+      expect([cluster.serverOf('app'), await ask('echo $VALUE')]).toEqual([sides.source, value]);
+    },
+  );
 
   test.each(['post-dump', 'post-restore'])('is restarted by an evacuation if CRIU fails at %s, with a warning', async (step) => {
     hook.failAt(step);
     const onSource = cluster.shellOn(sides.source);
-    expect(onSource.ok(`incus cluster evacuate --force ${sides.source}`)).toMatch(/"app" (restarts|has started without its memory).*CRIU failed/);
+    expect(onSource.ok(`incus cluster evacuate --force ${sides.source}`)).toMatch(
+      /"app" (restarts|has started without its memory).*CRIU failed/,
+    );
     const booted = await findValue();
     expect([cluster.serverOf('app'), booted === value]).toEqual([sides.target, false]);
     onSource.ok(`incus cluster restore --force ${sides.source}`);
@@ -146,14 +150,20 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
 
   const STEPS = ['network-lock', 'post-dump', 'pre-restore', 'post-restore', 'pre-resume', 'post-resume'];
 
-  test.each(STEPS.flatMap((step) => SIDES.map((side) => [side, step] as const)))('runs once if the %s is killed at %s', async (side, step) => {
-    const before = boots();
-    await hook.heldAt(step, move, () => killAndLaunch(sides[side]));
-    await expectRunsOnce(before);
-  });
+  test.each(STEPS.flatMap((step) => SIDES.map((side) => [side, step] as const)))(
+    'runs once if the %s is killed at %s',
+    async (side, step) => {
+      const before = boots();
+      await hook.heldAt(step, move, () => killAndLaunch(sides[side]));
+      await expectRunsOnce(before);
+    },
+  );
 
   /** These kills fall between the dump and the restore, where the last changes are sent and the rows change. */
-  const DELAYS = Array.from({ length: TIMED_KILLS }, (_, index) => [SIDES[index % 2] ?? 'source', Math.round((1200 * index) / TIMED_KILLS)] as const);
+  const DELAYS = Array.from(
+    { length: TIMED_KILLS },
+    (_, index) => [SIDES[index % 2] ?? 'source', Math.round((1200 * index) / TIMED_KILLS)] as const,
+  );
 
   test.each(DELAYS)('runs once if the %s is killed %d ms after the dump', async (side, delayMs) => {
     const before = boots();

@@ -53,7 +53,8 @@ describeUnless(hasCriu() && hasStackServers() ? undefined : 'needs CRIU and Post
     const addressOf = (name: string): string => shownIn(admin.ok(`incus list ${name} -f csv -c 4`), /([\d.]+)/);
     const ports = { 5432: addressOf('chat-db'), 7000: addressOf('chat-web') };
     admin.ok(`incus network forward create ${network} ${ADDRESS}`);
-    for (const [port, target] of Object.entries(ports)) admin.ok(`incus network forward port add ${network} ${ADDRESS} tcp ${port} ${target}`);
+    for (const [port, target] of Object.entries(ports))
+      admin.ok(`incus network forward port add ${network} ${ADDRESS} tcp ${port} ${target}`);
     await until(() => cluster.fetch(`http://${ADDRESS}:7000`) !== '', 60_000, 'the address', 500);
   });
 

@@ -230,7 +230,9 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
 
   test('it keeps a deleted file, a tmpfs of its own and its host name', async () => {
     const guest = await site.launch('system');
-    await guest.shell.ask('echo gone >/tmp/gone; exec 4</tmp/gone; rm /tmp/gone; mkdir /own; mount -t tmpfs own /own; echo kept >/own/file');
+    await guest.shell.ask(
+      'echo gone >/tmp/gone; exec 4</tmp/gone; rm /tmp/gone; mkdir /own; mount -t tmpfs own /own; echo kept >/own/file',
+    );
     await guest.shell.ask('hostname changed');
     await site.cycle(guest);
     await site.cycle(guest);
@@ -382,7 +384,8 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
   async function expectArrivesWithoutMemory(...lines: readonly string[]): Promise<void> {
     const guest = await site.launch('test:app');
     const { name } = guest;
-    const inNames = (line: string): string => line.replaceAll('%', name).replaceAll('$DIR', site.daemon.dir).replace('$ADDRESS', guest.address);
+    const inNames = (line: string): string =>
+      line.replaceAll('%', name).replaceAll('$DIR', site.daemon.dir).replace('$ADDRESS', guest.address);
     for (const line of ['snapshot create --stateful % one', 'stop --stateful %', ...lines]) site.incus(inNames(line));
     expect(site.refusal(`query -X PUT /1.0/instances/${name}/state -d {"action":"start","stateful":true} --wait`)).toContain('state');
     site.incus(`start ${name}`);
@@ -396,7 +399,8 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
 
   test('an import has no memory', () => expectArrivesWithoutMemory('export % $DIR/%.tar.gz', 'delete %', 'import $DIR/%.tar.gz'));
 
-  test('a copy has no memory', () => expectArrivesWithoutMemory('copy % copy', 'delete %', 'rename copy %', 'config device set % eth0 ipv4.address=$ADDRESS'));
+  test('a copy has no memory', () =>
+    expectArrivesWithoutMemory('copy % copy', 'delete %', 'rename copy %', 'config device set % eth0 ipv4.address=$ADDRESS'));
 
   testUnless(lacks('restic'))('a backup has no memory', () => {
     writeFileSync(join(site.daemon.dir, 'password'), 'a password for the test');

@@ -163,7 +163,9 @@ export class SavedMemory {
     const ports = this.store.readNow((view) => listPortsOfInstance(view, spec.id));
     const meshAddresses = ports.flatMap(({ ipv4, ipv6 }) => [ipv4 ?? [], ipv6 ?? []].flat());
     const disks = attachedDisks(devices).map(([, { path, source }]) => JSON.stringify([path, source]));
-    const nics = attachedNics(devices).map(([name, nic]) => JSON.stringify([name, nic['network'], nic['ipv4.address'], nic['ipv6.address']]));
+    const nics = attachedNics(devices).map(([name, nic]) =>
+      JSON.stringify([name, nic['network'], nic['ipv4.address'], nic['ipv6.address']]),
+    );
     return { ...spec, state: { key: Buffer.from(key, 'hex'), meshAddresses, disks: disks.sort(), nics: nics.sort() } };
   }
 

@@ -108,7 +108,9 @@ export class FloatingWishes {
           const homes = homesOfForwards(view, id);
           // The first target often comes with a second command, and decides which member takes the address.
           const served = [...targetsByListener(view, id)].filter(([, all]) => all.length > 0);
-          return served.map(([address, all]) => [address, { isPreferred: all.some((one) => isHere(id, one)), home: homes.get(address) }] as const);
+          return served.map(
+            ([address, all]) => [address, { isPreferred: all.some((one) => isHere(id, one)), home: homes.get(address) }] as const,
+          );
         }),
     );
   }

@@ -35,7 +35,8 @@ const TABLES: ReadonlySet<string> = new Set([...LISTENER_TABLES, 'networks_confi
 const MEMBER_TABLES: ReadonlySet<string> = new Set(['floating_holders', 'nodes', 'nodes_roles', 'nodes_shutdowns', 'nodes_restarts']);
 
 /** A NIC that is added or removed moves no target. */
-const mayBeMove = ({ table, before, after }: Commit['changes'][number]): boolean => table === 'mesh_ports' && before !== undefined && after !== undefined;
+const mayBeMove = ({ table, before, after }: Commit['changes'][number]): boolean =>
+  table === 'mesh_ports' && before !== undefined && after !== undefined;
 
 /** Decides which floating addresses this member takes, keeps and gives up. Every member does so for itself (decision 80). */
 @Injectable()

@@ -93,7 +93,9 @@ export class TargetStart {
       const now = read();
       // It has been started, stopped or moved since.
       if (now?.nodeId !== target.id || now.lastUsedAt !== lastUsedAt || now.config['volatile.last_state.power'] !== 'RUNNING') return;
-      await this.startThere(undefined, id, target, true).catch((error: unknown) => (isUnanswered(error) ? Promise.reject(error) : undefined));
+      await this.startThere(undefined, id, target, true).catch((error: unknown) =>
+        isUnanswered(error) ? Promise.reject(error) : undefined,
+      );
     };
     this.lateStarts.later(id, start, LATE_START_PAUSE_MS);
     const message = `The move is saved but not in effect: the instance starts when member "${target.name}" answers again`;

@@ -125,7 +125,11 @@ export class InstanceRefresh {
       await setInstanceStateful(tx, instance.id, false);
       const { id: volumeId } = getStorageVolume(tx, volume);
       for (const { row, volume: described } of arriving) {
-        await insertInstanceSnapshot(tx, { ...asArrived(row, instance.type), instanceId: instance.id, config: adoptedConfig(row.config, after.config) });
+        await insertInstanceSnapshot(tx, {
+          ...asArrived(row, instance.type),
+          instanceId: instance.id,
+          config: adoptedConfig(row.config, after.config),
+        });
         await insertVolumeSnapshot(tx, { volumeId, name: row.name, ...described, createdAt: row.createdAt, expiresAt: undefined });
         tx.emit(snapshotEvent(caller, 'instance-snapshot-created', instance, row.name));
       }

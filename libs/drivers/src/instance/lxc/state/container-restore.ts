@@ -138,7 +138,10 @@ export class ContainerRestore {
     const { directory, manifest } = this.saved;
     const task = [String(init.pid), init.startTicks];
     for (const [index, point] of manifest.archived.entries())
-      await runOk([this.paths.sidecarPath, 'tmpfs-archive', ...task, 'load', sourceOf(point), directory.archive(index), ...groups], TRANSFER);
+      await runOk(
+        [this.paths.sidecarPath, 'tmpfs-archive', ...task, 'load', sourceOf(point), directory.archive(index), ...groups],
+        TRANSFER,
+      );
     const { application } = this.spec.init;
     if (application === undefined) return;
     const files = applicationFilesOf(this.paths, this.spec.key);
