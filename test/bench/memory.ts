@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CRIU } from '../../tools/criu.mjs';
-import { JourneyCluster } from '../fixtures/journeys/journey-cluster.js';
+import { WatchedCluster } from '../fixtures/journeys/watched-cluster.js';
 import { Client, publishImages } from '../fixtures/memory/memory-stack.js';
 import { OciRegistry } from '../fixtures/oci-registry.js';
 import { otherThan } from '../fixtures/replicated-pair.js';
@@ -37,7 +37,7 @@ function criuMs(): number {
 
 const registry = await OciRegistry.start();
 publishImages(registry);
-const cluster = await JourneyCluster.start(0, registry, { INCUS_CRIU: writeTimedCriu() });
+const cluster = await WatchedCluster.start(0, registry, { INCUS_CRIU: writeTimedCriu() });
 const admin = cluster.shellOn('m1');
 const rows: string[] = [];
 try {

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { hasCriu } from '../../tools/criu.mjs';
-import { JourneyCluster } from '../fixtures/journeys/journey-cluster.js';
+import { WatchedCluster } from '../fixtures/journeys/watched-cluster.js';
 import { type Shell, shownIn } from '../fixtures/journeys/shell.js';
 import { CriuHook } from '../fixtures/memory/criu-hook.js';
 import { SHELL_FILES, SHELL_PORT } from '../fixtures/memory/memory-site.js';
@@ -23,7 +23,7 @@ const TIMED_KILLS = Number(process.env['INCUS_TEST_KILLS'] ?? 4);
 
 let registry: OciRegistry;
 let hook: CriuHook;
-let cluster: JourneyCluster;
+let cluster: WatchedCluster;
 let pair: ReplicatedPair;
 let admin: Shell;
 let client: Client;
@@ -70,7 +70,7 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
     hook = new CriuHook();
     const main = SHELL_FILES.main.replace('echo booted', 'echo booted >>/boots');
     registry.publish('app', 'latest', { files: { ...SHELL_FILES, main }, config: { Cmd: ['/main'] } });
-    cluster = await JourneyCluster.start(13, registry, hook.environment);
+    cluster = await WatchedCluster.start(13, registry, hook.environment);
     ({ pair } = cluster);
     admin = cluster.shellOn('m1');
     admin.ok(`incus remote add test ${registry.url} --protocol=oci

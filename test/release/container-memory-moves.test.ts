@@ -1,7 +1,7 @@
 /** PostgreSQL and a websocket server behind a floating address move with their memory, while clients on the LAN stay connected. */
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import { hasCriu } from '../../tools/criu.mjs';
-import { JourneyCluster } from '../fixtures/journeys/journey-cluster.js';
+import { WatchedCluster } from '../fixtures/journeys/watched-cluster.js';
 import { type Shell, shownIn } from '../fixtures/journeys/shell.js';
 import { Client, publishImages, stackFile } from '../fixtures/memory/memory-stack.js';
 import { OciRegistry } from '../fixtures/oci-registry.js';
@@ -20,7 +20,7 @@ const MOVES = Number(process.env['INCUS_TEST_MOVES'] ?? 3);
 const REBOOT = `exec ${ROOT}/bin/incus admin shutdown`;
 
 let registry: OciRegistry;
-let cluster: JourneyCluster;
+let cluster: WatchedCluster;
 let pair: ReplicatedPair;
 let admin: Shell;
 let clients: Client[] = [];
@@ -44,7 +44,7 @@ describeUnless(hasCriu() && hasStackServers() ? undefined : 'needs CRIU and Post
   beforeAll(async () => {
     registry = await OciRegistry.start();
     publishImages(registry);
-    cluster = await JourneyCluster.start(12, registry, { INCUS_REBOOT_COMMAND: REBOOT });
+    cluster = await WatchedCluster.start(12, registry, { INCUS_REBOOT_COMMAND: REBOOT });
     ({ pair } = cluster);
     admin = cluster.shellOn('m1');
     admin.write('compose.yaml', stackFile(registry));

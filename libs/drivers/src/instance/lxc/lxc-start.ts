@@ -20,7 +20,6 @@ import { OutputLog, outputLimits } from './output-log.js';
 import { asksForFilter, seccompProfile } from './seccomp-profile.js';
 import { type ApplicationFiles, applicationFilesOf } from './application-files.js';
 import { dhcpCommand, dhcpComplaint, saveDhcpCommand } from './application-network.js';
-import { START_TERMS } from './state/state-terms.js';
 
 export interface LxcPaths {
   /** INCUS_DIR/run: a directory per instance with its configuration and run files. */
@@ -70,6 +69,9 @@ export function filesOf(paths: LxcPaths, key: string): InstanceFiles {
     seccompProfile: join(dir, 'seccomp'),
   };
 }
+
+/** A file in the run directory, which `state-terms.ts` writes after the start. */
+export const START_TERMS = 'terms.json';
 
 /** Time for LXC to set a container up, in milliseconds; a start takes about 40. */
 const START_WAIT_MS = 60_000;

@@ -285,7 +285,10 @@ export class LxcDriver
     const isKnown = this.running.watched.has(ref.key);
     const container = await this.running.find(ref);
     if (container === undefined) return undefined;
-    if (!isKnown && (await wasRestoring(this.paths, ref.key))) return void (await this.abandon(ref));
+    if (!isKnown && (await wasRestoring(this.paths, ref.key))) {
+      await this.abandon(ref);
+      return undefined;
+    }
     container.id = ref.id;
     if (!isKnown) await this.sources.removeStaged(ref.key);
     return { pid: container.record.init.pid };

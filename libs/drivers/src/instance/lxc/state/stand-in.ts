@@ -16,7 +16,11 @@ const PROGRAM = '/dev/.stand-in';
 export const statusPipeOf = ({ devicesDir }: LxcPaths, key: string): string => join(devicesDir, key, 'stand-in.status');
 
 /** With the guest's address, the stand-in would reset the guest's connections. */
-const withoutAddresses = ({ routed: _, ...nic }: NicSpec): NicSpec => nic;
+function withoutAddresses(nic: NicSpec): NicSpec {
+  const bare = { ...nic };
+  delete bare.routed;
+  return bare;
+}
 
 /** @param input That of the container. @returns The path of the configuration that LXC starts. */
 export async function prepareStandIn(paths: LxcPaths, input: LxcConfigInput): Promise<string> {

@@ -40,7 +40,7 @@ function mountObstacle(mount: MountSpec): string | undefined {
   const { device, made } = mount;
   if (made?.kind === 'node') return `its device ${quote(device)} belongs to the host`;
   if (made?.kind === 'tmpfs' && made.over !== undefined) return `its disk ${quote(device)} is an overlay`;
-  const { propagation = 'private' } = optionsOf(mount);
+  const { propagation } = optionsOf(mount);
   return propagation === 'private' ? undefined : `its disk ${quote(device)} has the propagation ${propagation}`;
 }
 

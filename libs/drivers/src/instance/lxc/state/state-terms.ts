@@ -5,14 +5,13 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import { invalid } from '@incus/base/fault.js';
 import { readSmallFile } from '../../../host/files/if-present.js';
 import { writeFile } from '../../../host/lanes/files.js';
+import { idMapText } from '../../spec/id-range.js';
 import type { ContainerSpec } from '../../spec/instance-spec.js';
 import { parseRawLxc } from '../lxc-config.js';
-import type { InstanceFiles } from '../lxc-start.js';
+import { type InstanceFiles, START_TERMS } from '../lxc-start.js';
 
 /** Digests, by the name that an error shows. The names are part of the stored format. */
 export type Terms = Readonly<Record<string, string>>;
-
-export const START_TERMS = 'terms.json';
 
 function digests(terms: Readonly<Record<string, unknown>>): Terms {
   const digest = (value: unknown): string => createHash('sha256').update(JSON.stringify(value)).digest('hex');
@@ -27,7 +26,7 @@ function startTerms({ config, idmap, init: { application }, rootReadonly, rootOp
       .sort()
       .map((key) => `${key}=${config[key]}`);
   return digests({
-    'ID map': [idmap.map((range) => Object.entries(range).sort()), isTrue(config['security.privileged']), keys(/^raw\.idmap$/)],
+    'ID map': [idMapText(idmap, 'uid'), idMapText(idmap, 'gid'), isTrue(config['security.privileged']), keys(/^raw\.idmap$/)],
     user: keys(/^oci\.(user|uid|gid|groups)$/),
     capabilities: [application?.capabilities, application?.noNewPrivileges === true],
     'system call filter': keys(/^(raw\.seccomp$|security\.syscalls\.)/),
