@@ -2,8 +2,9 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, test } from '@jest/globals';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { ROOT } from '../harness/root.js';
+import { invite } from './cluster.js';
 import { fetchIn } from './first-day.js';
-import { NEIGHBOUR_ADDRESS, SERVER_ADDRESS } from './recipes.mjs';
+import { NEIGHBOUR_ADDRESS } from './recipes.mjs';
 import { scenario } from './scenario.js';
 import type { Server } from './server.js';
 
@@ -24,20 +25,6 @@ async function expectOnlyPort80(server: Server, from: string, to: string): Promi
   expect((await server.run(fetchIn(from, `${to}:81`))).status).not.toBe(0);
 }
 
-/** Makes a daemon on the neighbour the second member of the server's cluster. That is much cheaper than a second emulated server. */
-async function formCluster(server: Server, neighbour: TestDaemon): Promise<void> {
-  await server.ok(`incus config set core.https_address=${SERVER_ADDRESS}:8443; incus cluster enable server`);
-  const request = {
-    enabled: true,
-    server_name: 'neighbour',
-    server_address: `${NEIGHBOUR_ADDRESS}:8443`,
-    cluster_address: `${SERVER_ADDRESS}:8443`,
-    cluster_certificate: await server.ok('cat /var/lib/incus/cluster.crt'),
-    cluster_token: await server.ok('incus cluster add neighbour --quiet'),
-  };
-  neighbour.ok(['query', '--wait', '-X', 'PUT', '/1.0/cluster', '-d', JSON.stringify(request)], { timeoutMs: 600_000 });
-}
-
 scenario('a mesh network', { from: 'initialized' }, (server) => {
   test('its ACL applies between two guests of the server', async () => {
     await server.ok('incus network create net0 --type=mesh ipv6.address=none');
@@ -56,7 +43,7 @@ scenario('a mesh network', { from: 'initialized' }, (server) => {
     test("the server encrypts with its kernel's WireGuard, and the ACL applies between the members", async () => {
       const within = [server.emulator.path('lan'), 'unshare', '--mount', 'sh', join(ROOT, 'tools/own-network.sh')];
       neighbour = await TestDaemon.start({ name: 'neighbour', within });
-      await formCluster(server, neighbour);
+      neighbour.ok(await invite(server, 'neighbour', NEIGHBOUR_ADDRESS), { timeoutMs: 600_000 });
       await server.ok('incus network set net0 mesh.encrypted=true');
       // From here on the LAN carries no plain VXLAN.
       const rule = 'udp dport 4789 drop';
