@@ -11,13 +11,16 @@ import { COMPOSE } from './rows/compose.js';
 import { LINKS } from './rows/links.js';
 import { CONTAINER_TRIALS } from './table.js';
 
-/** The daemon refuses to save the guests of these rows. They get guests of their own, so that the other rows run. */
+/** The daemon refuses to save or to restore the guests of these rows. They get guests of their own, so that the other rows run. */
 const UNSAVED: readonly (readonly [rows: RegExp, reason: string])[] = [
-  [/^disk\/tmpfs-overlay\//, 'is an overlay'],
+  [/^(disk|size)\/tmpfs-overlay\//, 'is an overlay'],
   [/^disk\/(auto-shifted-)?submount\/|^cover\/by-a-mount-of-the-host\//, 'the host has mounts below its disk'],
   [/^propagation\/[\w-]+\/r?(slave|shared|unbindable)\//, 'has the propagation'],
   [/^propagation\/.*\/unmount\//, 'the host has mounts below its disk'],
   [/^device\/mode\/|^limit\/block-device-/, 'belongs to the host'],
+  [/^guest-api\/off\/changed$|^kept\/(removed|detached)$/, "doesn't have a proper root mount"],
+  [/^kept\/made-read-only$/, "Can't bind remount"],
+  [/^cover\/former-mount$/, 'it has mounted something over'],
   [/^privilege\/intercepted-mknod$/, 'intercepts system calls'],
   [/-with-\d+-groups$/, 'The bfd buffer is too small'],
   [/^seccomp\/filtered-daemon$/, 'fails a trial on this host'],
@@ -51,7 +54,7 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')(title, 
 
   test(`${rowsOf(REFUSED).length} more rows are skipped, because their guests cannot be saved`, () => {
     const isNamed = (row: Row): boolean => results[row.id]?.detail?.includes(groupOf(row)?.[1] ?? '') === true;
-    const others = rowsOf(REFUSED).filter((row) => results[row.id]?.outcome !== 'skipped' || !isNamed(row));
+    const others = rowsOf(REFUSED).filter((row) => !['skipped', 'void'].includes(results[row.id]?.outcome ?? '') || !isNamed(row));
     expect(others.map(({ id }) => `${id} is ${results[id]?.outcome}: ${results[id]?.detail}`)).toEqual([]);
   });
 });
