@@ -75,9 +75,15 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
     admin = cluster.shellOn('m1');
     admin.ok(`incus remote add test ${registry.url} --protocol=oci
       incus network create mesh0 --type=mesh ipv4.address=10.176.0.1/24 ipv4.nat=true ipv6.address=none
-      incus launch test:app app --target m1 --network mesh0 -d eth0,ipv4.address=10.176.0.9 -c migration.stateful=true
       incus network forward create mesh0 ${ADDRESS}
       incus network forward port add mesh0 ${ADDRESS} tcp ${PORT - 1},${PORT} 10.176.0.9 ${SHELL_PORT}`);
+    // The address must come to a target that is created, and gets the key, after a different member has taken it.
+    const holds = (server: Server): boolean => pair.member(server).log.includes('holding a floating address');
+    await until(() => holds('m1') || holds('m2'), PATIENCE_MS, 'a holder');
+    const home = holds('m1') ? 'm2' : 'm1';
+    admin.ok(`incus launch test:app app --target ${home} --network mesh0 -d eth0,ipv4.address=10.176.0.9
+      incus config set app migration.stateful=true`);
+    await until(() => holds(home), PATIENCE_MS, 'the address to follow');
   });
 
   beforeEach(async () => {

@@ -96,17 +96,21 @@ export class MemberClient {
     }
   }
 
-  private async jsonNow<T>(call: MemberRequest): Promise<T> {
+  private async jsonNow<T>(call: MemberRequest, mayRepeat = call.isRepeatable ?? isReading(call.method)): Promise<T> {
     const { sent, answered, failure } = this.ask(call);
     // All of it: an answer that begins and does not go on is none.
     const timer = clock.after(call.timeoutMs ?? TIMEOUT_MS, () => sent.destroy(new NoAnswerInTime()));
     try {
       return contentOf<T>(await answered.then(async (response) => ({ status: response.statusCode ?? 0, text: await readText(response) })));
     } catch (error) {
-      throw failure(error);
+      const fault = failure(error);
+      if (!mayRepeat || !sent.reusedSocket || !isHangUp(fault.cause)) throw fault;
     } finally {
       clearTimeout(timer);
     }
+    // The member may have closed the idle connection just as the request went out.
+    this.closeIdle();
+    return this.jsonNow(call, false);
   }
 
   /** @throws Fault as {@link json} */
@@ -224,6 +228,8 @@ export class MemberClient {
     return { sent, answered, failure };
   }
 }
+
+const isHangUp = (cause: unknown): boolean => ['ECONNRESET', 'EPIPE'].includes((cause as NodeJS.ErrnoException | undefined)?.code ?? '');
 
 /** By fingerprint. The key is parsed once, instead of for each connection. */
 const contexts = new Map<string, SecureContext>();

@@ -3,6 +3,7 @@ import type { RequestListener } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import type { Fault } from '@incus/base/fault.js';
 import { createCertificate, type ServerCertificate } from './certificate.js';
 import { MemberClient } from './member-client.js';
 
@@ -47,6 +48,18 @@ describe('a member that does not answer', () => {
     client = new MemberClient(address, identity.certificate, identity);
     await expect(client.json({ method: 'DELETE', path: '/1.0' })).rejects.toMatchObject({ kind: 'unavailable' });
   });
+});
+
+test.each([
+  [true, 'answered'],
+  [false, 'unknown-outcome'],
+])('after a member has closed an idle connection, a request with isRepeatable %s is %s', async (isRepeatable, outcome) => {
+  let count = 0;
+  const address = await serve((request, response) => (++count === 2 ? request.socket.destroy() : response.end('{"metadata":"answered"}')));
+  client = new MemberClient(address, identity.certificate, identity);
+  const call = { method: 'POST', path: '/1.0', isRepeatable };
+  await client.json(call);
+  expect(await client.json(call).catch(({ kind }: Fault) => kind)).toBe(outcome);
 });
 
 test('a failure that is told after the status line is one', async () => {

@@ -1,9 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
-import type { Store, View } from '@incus/db/store/store.js';
+import type { Commit, Store, View } from '@incus/db/store/store.js';
 import { type Lan, type LinkAddress, linkFor, monotonicMs } from '@incus/drivers/network/floating/lan.js';
 import { formatIp } from '@incus/drivers/network/addresses/ip-address.js';
+import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
 import { takingQuorumAlong } from '../healing/leaving-quorum.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { LanOf } from '../../networks/listeners/lan.port.js';
@@ -40,6 +41,8 @@ type Listener = Pick<Wish, 'isPreferred' | 'home'>;
 export class FloatingWishes {
   /** By listen address. */
   private listeners: ReadonlyMap<string, Listener> | undefined;
+  /** The addresses of their targets, and the IDs of the instances that have them. */
+  private readonly targets = new Set<unknown>();
   private links: { readonly all: readonly LinkAddress[]; readonly atMs: number } | undefined;
   /** The interface that each address last had. */
   private readonly lastLinks = new Map<string, string>();
@@ -58,6 +61,14 @@ export class FloatingWishes {
   /** Call after a change of the listeners or of the host's interfaces. */
   forget(): void {
     this.listeners = this.links = undefined;
+  }
+
+  /** Whether the change may give a forward a different home. */
+  concernsTarget({ table, before, after }: Commit['changes'][number]): boolean {
+    const has = (...columns: string[]): boolean => columns.some((one) => this.targets.has(before?.[one]) || this.targets.has(after?.[one]));
+    if (this.targets.size === 0) return false;
+    if (table === 'mesh_ports') return has('ipv4', 'ipv6');
+    return table === 'instances_profiles' ? has('instance_id') : (after ?? before)?.['key'] === 'migration.stateful';
   }
 
   /** The ID of this member. */
@@ -101,6 +112,7 @@ export class FloatingWishes {
 
   private readListeners(view: View): Map<string, Listener> {
     const isHere = (network: number, target: string): boolean => portAt(view, network, target)?.nodeId === this.thisMember.id;
+    this.targets.clear();
     return new Map(
       listeningMeshes(view)
         .filter(floats)
@@ -108,6 +120,8 @@ export class FloatingWishes {
           const homes = homesOfForwards(view, id);
           // The first target often comes with a second command, and decides which member takes the address.
           const served = [...targetsByListener(view, id)].filter(([, all]) => all.length > 0);
+          for (const target of served.flatMap(([, all]) => all))
+            this.targets.add(canonicalValue(target)).add(portAt(view, id, target)?.instanceId ?? 0);
           return served.map(
             ([address, all]) => [address, { isPreferred: all.some((one) => isHere(id, one)), home: homes.get(address) }] as const,
           );

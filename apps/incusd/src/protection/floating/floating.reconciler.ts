@@ -34,10 +34,6 @@ const START = 'start';
 const TABLES: ReadonlySet<string> = new Set([...LISTENER_TABLES, 'networks_config', 'config']);
 const MEMBER_TABLES: ReadonlySet<string> = new Set(['floating_holders', 'nodes', 'nodes_roles', 'nodes_shutdowns', 'nodes_restarts']);
 
-/** A NIC that is added or removed moves no target. */
-const mayBeMove = ({ table, before, after }: Commit['changes'][number]): boolean =>
-  table === 'mesh_ports' && before !== undefined && after !== undefined;
-
 /** Decides which floating addresses this member takes, keeps and gives up. Every member does so for itself (decision 80). */
 @Injectable()
 export class FloatingReconciler {
@@ -84,7 +80,7 @@ export class FloatingReconciler {
       void this.passes.now();
     };
     const hear = ({ changes }: Commit): void => {
-      if (changes.some((change) => TABLES.has(change.table) || mayBeMove(change))) this.wishes.forget();
+      if (changes.some((change) => TABLES.has(change.table) || this.wishes.concernsTarget(change))) this.wishes.forget();
       else if (!changes.some(({ table }) => MEMBER_TABLES.has(table))) return;
       this.readHolders();
       void this.passes.now();

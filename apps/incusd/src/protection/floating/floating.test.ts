@@ -93,7 +93,7 @@ class Host {
       isHeard: (host: Host) => host.isHeard,
     } as unknown as Peers;
     const wishes = {
-      ...{ self: this.id, hasCandidates: true, forget: () => undefined },
+      ...{ self: this.id, hasCandidates: true, forget: () => undefined, concernsTarget: () => false },
       services: { wanted: [], guarded: [], proxy: this.proxy, write: async () => undefined },
       now: () => new Map(this.isEligible && this.hasCarrier ? [[ADDRESS, { link, isReady: true, isPreferred: this.id === 1 }]] : []),
     } as unknown as FloatingWishes;
