@@ -117,6 +117,8 @@ export class ContainerRestore {
       ]);
       signal.throwIfAborted();
       this.requireLease();
+      // CRIU is about to probe the peers. If the guest missed the answer to its ARP request, it would wait a second.
+      await this.queueToGuest('del');
       await nextStep(STEP_MS);
       await requireConfinedLike(standIn.init.pid, init.pid, standIn.groups);
       await this.takeOver(standIn, init);
@@ -191,7 +193,6 @@ export class ContainerRestore {
     if (program.application !== undefined) await startDhcpClient(this.paths.sidecarPath, applicationFilesOf(this.paths, key), init.pid);
     // A member that fences itself looks for the record only once.
     this.requireLease();
-    await this.queueToGuest('del');
     await this.saved.directory.remove();
     await rm(join(this.files.dir, MARK));
   }
