@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       # Unprivileged containers must reach the checkout, and the runner's home directory is closed to them.
       - run: sudo cp -r "$GITHUB_WORKSPACE" /srv/checkout
       - run: sudo env "PATH=$PATH" CI=true sh /srv/checkout/.ci/run

@@ -4,12 +4,10 @@ import { join } from 'node:path';
 import { root } from '../../tools/test/place.mjs';
 import { Daemon, median, timed } from './bench-daemon.mjs';
 import { prepareLaunches } from './full-server.mjs';
-import { useOurSqlite } from './released-sqlite.mjs';
 import { conditionsWhenQuiet } from './result-files.mjs';
 
 const [released, rounds = '60'] = process.argv.slice(2);
 if (!released) throw new Error('Use "npm run bench:disks"');
-useOurSqlite(released);
 
 console.log(await conditionsWhenQuiet());
 const client = join(root, 'bin/incus');

@@ -8,7 +8,6 @@ import { stockClient70, stockDaemon70 } from '../../tools/debian.mjs';
 import { root } from '../../tools/test/place.mjs';
 import { Daemon, timed } from './bench-daemon.mjs';
 import { launch, prepareLaunches } from './full-server.mjs';
-import { useOurSqlite } from './released-sqlite.mjs';
 import { conditionsWhenQuiet } from './result-files.mjs';
 
 const REST_MS = 60_000;
@@ -18,7 +17,6 @@ const cache = process.env.INCUS_TEST_CACHE ?? '/var/cache/incus-ts-tests';
 const [stockDaemon, stockClient] = [stockDaemon70(cache), stockClient70(cache)];
 if (!released) throw new Error('Use "npm run bench:launches"');
 if (stockDaemon === undefined || stockClient === undefined) throw new Error('Run: node tools/test/prepare.mjs "stock daemon 7.0"');
-useOurSqlite(released);
 
 console.log(await conditionsWhenQuiet());
 const ours = await measure(new Daemon('ours', join(root, 'bin/incusd'), join(root, 'bin/incus'), '', '10.119.0'), REST_MS);

@@ -12,11 +12,7 @@ import { HOME } from '../../tools/package/stage.mjs';
 import { OWN_NETWORK, root } from '../../tools/test/place.mjs';
 import { builtPackages } from '../fixtures/debian-packages.mjs';
 
-const FOR_ONE_NODE = [
-  'node_modules/better-sqlite3/build/Release/better_sqlite3.node',
-  'apps/incus/dist/incus-main.cache',
-  ...LAUNCHED.map((name) => `apps/incusd/dist/${name}.cache`),
-];
+const FOR_ONE_NODE = ['apps/incus/dist/incus-main.cache', ...LAUNCHED.map((name) => `apps/incusd/dist/${name}.cache`)];
 const MOUNT = `for file in ${FOR_ONE_NODE.join(' ')}; do mount --no-mtab --bind "$0/$file" "$file"; done; exec "$@"`;
 
 const args = process.argv.slice(2);

@@ -259,7 +259,7 @@ async function timed(measured: () => Promise<unknown>): Promise<number> {
 async function calm(): Promise<void> {
   spawnSync('sync');
   const deadline = performance.now() + CALM_MS_MAX;
-  for (let before = ticks(); performance.now() < deadline; ) {
+  for (let before = ticks(); performance.now() < deadline;) {
     await pause(100);
     const after = ticks();
     if (after.busy - before.busy < 0.2 * (after.all - before.all)) return;

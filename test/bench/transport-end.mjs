@@ -75,7 +75,7 @@ if (port !== undefined) {
     } else {
       await transport.close();
       // If the transport leaks a handle, the benchmark hangs here.
-      if (parentPort === null) process.disconnect();
+      if (parentPort === null) process.disconnect?.();
       else parentPort.close();
     }
   };

@@ -1,5 +1,5 @@
 /**
- * `run.mjs --node 20|22|24 --from tarball|shallow-clone [--release trixie] [--no-root] [--keep]`: `npm test` as a stranger runs it, on a
+ * `run.mjs --from tarball|shallow-clone [--release trixie] [--no-root] [--keep]`: `npm test` as a stranger runs it, on a
  * plain Debian with nothing but Node. A user without root also finds the compilers. Needs root, and the mirrors of Debian and npm.
  * Arguments after `--` go to `npm test`.
  */
@@ -10,6 +10,7 @@ import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { BUILD_PACKAGES, RUN_PACKAGES } from '../../tools/debian.mjs';
+import { runtimeNode } from '../../tools/package/runtime.mjs';
 import { sourceFiles } from '../../tools/test/files.mjs';
 import { root as repository } from '../../tools/test/place.mjs';
 import { runSeed } from '../../tools/test/seed.mjs';
@@ -21,7 +22,6 @@ const USER = 'stranger';
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
-    node: { type: 'string', default: '24' },
     from: { type: 'string', default: 'tarball' },
     release: { type: 'string', default: 'bookworm' },
     'no-root': { type: 'boolean', default: false },
@@ -73,7 +73,7 @@ try {
 
 async function makeHost() {
   output('cp', '-a', '--reflink=auto', await debianTree(values.release), root);
-  const programs = output(process.execPath, join(repository, 'tools/node.mjs'), values.node).split('\n').at(-1) ?? '';
+  const programs = dirname(runtimeNode());
   output('cp', '-a', '--reflink=auto', dirname(programs), join(root, 'opt/node'));
   output('chmod', '-R', 'a+rX', join(root, 'opt/node'));
   cpSync(CERTIFICATES, join(root, environment.NODE_EXTRA_CA_CERTS), { dereference: true });

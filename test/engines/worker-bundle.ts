@@ -22,7 +22,7 @@ async function bundle(): Promise<URL> {
     bundle: true,
     platform: 'node',
     format: 'cjs',
-    target: 'node20',
+    target: 'node26',
     conditions: ['source'],
     // gRPC is bundled, as in the daemon: otherwise each of many threads would load its hundred files.
     external: ['koffi'],

@@ -34,7 +34,7 @@ export async function runBundled(entry) {
       bundle: true,
       platform: 'node',
       format: 'esm',
-      target: 'node20',
+      target: 'node26',
       conditions: ['source'],
       external: ['esbuild', 'ws', 'better-sqlite3', 'typeorm', '@grpc/grpc-js', 'oidc-provider', 'playwright-core'],
       plugins: [SCRIPTS_IN_PLACE],

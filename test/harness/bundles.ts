@@ -37,7 +37,7 @@ async function bundle(entry: string): Promise<string> {
     bundle: true,
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     conditions: ['source'],
     packages: 'external',
     plugins: [oursFromSources],

@@ -64,12 +64,12 @@ describeUnless(obstacle).each(BUILDERS)('on Debian $release with Node $node, fro
     rmSync(work, { recursive: true, force: true });
   });
 
-  test('the commands build and install packages that launch a container on Node 24', () => {
+  test('the commands build and install packages that launch a container on Node 26', () => {
     expect(asUser('for program in micromamba cc dpkg-shlibdeps curl; do command -v $program || true; done')).toBe('');
     for (const command of COMMANDS) asUser(command);
     asUser('sudo incus image import /packages/image.tar.xz --alias tiny; sudo incus launch tiny web');
     expect(system.ok('incus', 'exec', 'web', '--', 'hostname')).toBe('web\n');
-    expect(system.shell('/proc/$(systemctl show --property MainPID --value incusd.service)/exe --version')).toMatch(/^v24\./);
+    expect(system.shell('/proc/$(systemctl show --property MainPID --value incusd.service)/exe --version')).toMatch(/^v26\./);
     expect(system.ok('incus', 'version')).toContain(`client ${VERSION}, server ${VERSION}`);
     expect(system.ok('dpkg', '--listfiles', 'incus-ts-client')).toContain('/incus-quick\n');
   });

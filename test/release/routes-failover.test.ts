@@ -121,7 +121,7 @@ withBrowser('routes on a floating address', () => {
     async (signal) => {
       const host = await holder();
       const keepsServing = async (): Promise<void> => {
-        for (const endMs = performance.now() + ABSENCE_MS; performance.now() < endMs; ) {
+        for (const endMs = performance.now() + ABSENCE_MS; performance.now() < endMs;) {
           await expectPages();
           expect((await holder()).name).toBe(host.name);
         }

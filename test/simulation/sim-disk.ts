@@ -95,7 +95,7 @@ export class SimDisk {
     if (from <= this.base.index) return [];
     const entries: LogEntry[] = [];
     let bytes = 0;
-    for (let entry = this.entries[from - this.base.index - 1]; entry !== undefined && (entries.length === 0 || bytes < bytesMax); ) {
+    for (let entry = this.entries[from - this.base.index - 1]; entry !== undefined && (entries.length === 0 || bytes < bytesMax);) {
       entries.push(entry);
       bytes += 64;
       entry = this.entries[entry.index - this.base.index];

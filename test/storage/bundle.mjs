@@ -40,7 +40,7 @@ export async function bundleSuite(outfile) {
     bundle: true,
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     plugins: [ours, mortal],
     inject: [join(import.meta.dirname, 'mortal-timers.ts')],
     external: ['koffi'],

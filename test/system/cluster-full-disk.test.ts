@@ -66,7 +66,7 @@ describe("a member's log on a full disk", () => {
     while (!log.isFull) await append(++index);
     expect(changes).toBe(1);
     const fullAt = index;
-    for (; index < fullAt + 8; ) await append(++index);
+    for (; index < fullAt + 8;) await append(++index);
     await log.persist({ hardState: { term: 2, votedFor: self, commit: 1 }, append: [] });
 
     // Everything is gone: writing waits, nothing fails, and what is there can be read.
@@ -103,7 +103,7 @@ describe("a member's log on a full disk", () => {
     await first.log.persist({ hardState: { term: 1, votedFor: self, commit: 0 }, append: [entry(1)] });
     fill(0);
     let index = 1;
-    for (; !first.log.waitsForRoom; ) {
+    for (; !first.log.waitsForRoom;) {
       const waiting = first.log.persist({ hardState: undefined, append: [entry(++index)] }).catch((error: unknown) => error);
       const outcome = await Promise.race([waiting, until('it waits', () => first.log.waitsForRoom)]);
       expect(outcome).toBeUndefined();
@@ -120,7 +120,7 @@ describe("a member's log on a full disk", () => {
     // Nobody writes: it is noticed all the same.
     const { disk: idle } = await MemberDisk.open(folder, 0, options);
     fill(0);
-    for (index--; !idle.log.isFull; ) await idle.log.persist({ hardState: undefined, append: [entry(++index)] });
+    for (index--; !idle.log.isFull;) await idle.log.persist({ hardState: undefined, append: [entry(++index)] });
     free();
     await until('an idle member is not full', () => !idle.log.isFull);
     await idle.close();

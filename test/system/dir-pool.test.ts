@@ -338,7 +338,7 @@ describe('spare clones', () => {
   const quiet = async (): Promise<void> => {
     const settled = driver.settled(pool);
     // The sleep may not have begun yet.
-    for (let done = false; !done; ) {
+    for (let done = false; !done;) {
       clock.wake();
       done = await Promise.race([settled.then(() => true), new Promise<boolean>((resolve) => setImmediate(() => resolve(false)))]);
     }

@@ -33,7 +33,7 @@ const tlsApp = createTlsServer(keyPairFor('own'), (_, response) => response.end(
 const afterProxyHeader = createTcpServer((socket) =>
   socket
     .on('error', () => undefined)
-    .once('data', (header) => afterProxyHeader.emit('source', header.subarray(16, 20).join('.'), socket.destroy())),
+    .once('data', (header: Buffer) => afterProxyHeader.emit('source', header.subarray(16, 20).join('.'), socket.destroy())),
 ).listen(AFTER_PROXY_HEADER.port, APP.address);
 
 afterAll(async () => {

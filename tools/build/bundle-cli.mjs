@@ -42,7 +42,7 @@ async function bundle(entry, name) {
     outfile,
     bundle: true,
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     // CommonJS: its loader is a few milliseconds faster than the one for modules.
     format: 'cjs',
     conditions: ['source'],

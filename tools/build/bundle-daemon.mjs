@@ -78,7 +78,7 @@ for (const [entry, outfile] of Object.entries(ENTRIES)) {
     platform: 'node',
     // Scripts, not modules: they start without the loader of modules, and V8 can keep them compiled.
     format: 'cjs',
-    target: 'node20',
+    target: 'node26',
     external,
     metafile: true,
     define: { 'import.meta.url': '__bundleUrl', 'import.meta.dirname': '__dirname' },

@@ -17,7 +17,7 @@ try {
     bundle: true,
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     sourcemap: 'inline',
     sourcesContent: false,
     conditions: ['source'],

@@ -1,16 +1,10 @@
 /** Unpacks a `.conda` file: an uncompressed ZIP file with two tarballs in zstd. Runs none of its scripts. */
 import { execFileSync } from 'node:child_process';
-import { closeSync, cpSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { hasProgram } from '../has-program.mjs';
+import { zstdDecompressSync } from 'node:zlib';
 import { withScratch } from './cache.mjs';
-import { UnavailableError } from './download.mjs';
 
-/** Node 20 has no zstd, and neither has a minimal Debian, but apt can decompress it. */
-const DECOMPRESSORS = /** @type {const} */ ([
-  ['zstd', '-dcq'],
-  ['/usr/lib/apt/apt-helper', 'cat-file'],
-]);
 /** Replaces the directory of conda-forge's builder in binaries. OpenSSL loads its configuration from there, so only root may write to it. */
 const PREFIX = '/usr/lib/incus-ts';
 
@@ -33,16 +27,8 @@ export function unpackConda(file, target, licences) {
 
 /** @param {Buffer} content @param {string} target @param {string} work */
 function unpackTarball(content, target, work) {
-  const command = DECOMPRESSORS.find(([program]) => hasProgram(program));
-  if (command === undefined) throw new UnavailableError('Could not unpack a download: install zstd');
   const tarball = join(work, 'part.tar');
-  writeFileSync(`${tarball}.zst`, content);
-  const output = openSync(tarball, 'w');
-  try {
-    execFileSync(command[0], [command[1], `${tarball}.zst`], { stdio: ['ignore', output, 'inherit'] });
-  } finally {
-    closeSync(output);
-  }
+  writeFileSync(tarball, zstdDecompressSync(content));
   execFileSync('tar', ['--no-same-owner', '--no-same-permissions', '-xf', tarball, '-C', target]);
 }
 
@@ -59,7 +45,7 @@ function replacePrefix(path, placeholder) {
 /** Follows the local file headers. @param {Buffer} zip */
 function* zipEntries(zip) {
   const [LOCAL_HEADER, HEADER_BYTES, SIZE_IN_ZIP64] = [0x04034b50, 30, 0xffffffff];
-  for (let at = 0; zip.readUInt32LE(at) === LOCAL_HEADER; ) {
+  for (let at = 0; zip.readUInt32LE(at) === LOCAL_HEADER;) {
     const extra = at + HEADER_BYTES + zip.readUInt16LE(at + 26);
     const start = extra + zip.readUInt16LE(at + 28);
     const size = zip.readUInt32LE(at + 18);

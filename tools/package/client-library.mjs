@@ -44,7 +44,7 @@ function manifest() {
       './package.json': './package.json',
     },
     // The types speak of Node's streams.
-    peerDependencies: { '@types/node': '>=20' },
+    peerDependencies: { '@types/node': '>=26' },
     peerDependenciesMeta: { '@types/node': { optional: true } },
   };
 }

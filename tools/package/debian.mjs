@@ -22,7 +22,6 @@ import { thirdParties } from './licences.mjs';
 import { root } from './place.mjs';
 import { RUNTIME, RUNTIME_MAJOR, runtimeFiles, runtimeVersion } from './runtime.mjs';
 import { sourceSeconds } from './source-date.mjs';
-import { sqliteAddon, sqliteVersion } from './sqlite-addon.mjs';
 import { HOME, Stage } from './stage.mjs';
 
 /**
@@ -47,12 +46,17 @@ const run = (program, ...args) => execFileSync(program, args, { cwd: root, encod
 
 /** Native add-ons and what they load; everything else is in the bundles. */
 const ADDONS = {
-  'better-sqlite3': /^(package\.json|LICENSE|lib\/.*)$/,
-  bindings: /^(package\.json|LICENSE\.md|bindings\.js)$/,
-  'file-uri-to-path': /^(package\.json|LICENSE|index\.js)$/,
+  'better-sqlite3': new RegExp(`^(package\\.json|LICENSE|lib/.*|prebuilds/linux-${process.arch}\\.node)$`),
   koffi: /^(package\.json|LICENSE\.txt|(index|indirect)\.c?js|src\/koffi\/.*\.c?js)$/,
   [`@koromix/koffi-linux-${process.arch}`]: /^(?!.*musl)/,
 };
+
+function sqliteVersion() {
+  const header = readFileSync(join(root, 'node_modules/better-sqlite3/deps/sqlite3/sqlite3.h'), 'utf8');
+  const version = /#define SQLITE_VERSION +"(.*)"/.exec(header)?.[1];
+  if (version === undefined) throw new Error('Could not find the version of SQLite in better-sqlite3');
+  return version;
+}
 
 /** Where each shell looks for what packages bring. */
 const COMPLETIONS = {
@@ -182,7 +186,6 @@ const PACKAGES = {
       stage.add(RESTIC, `${HOME}/restic`, 0o755);
       stage.add(RESTIC_COPYRIGHT, 'usr/share/doc/incus-ts/restic.txt');
       for (const [name, wanted] of Object.entries(ADDONS)) stage.addModule(name, wanted);
-      stage.add(sqliteAddon(), `${HOME}/node_modules/better-sqlite3/build/Release/better_sqlite3.node`);
       await addCodeCaches(stage, `${HOME}/apps/incusd/dist`, LAUNCHED, makeCodeCaches);
       stage.components.push(...bundledComponents('daemon', 'console'), ...resticComponents(RESTIC), staticLibc());
       stage.components.push(component('generic', 'sqlite', sqliteVersion(), 'blessing'));

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { install } from '../downloads/install.mjs';
 import { pinOf } from '../downloads/pins.mjs';
 
-export const RUNTIME_MAJOR = 24;
+export const RUNTIME_MAJOR = 26;
 /** Its name in pins.json. */
 export const RUNTIME = `node-${RUNTIME_MAJOR}`;
 

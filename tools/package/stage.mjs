@@ -84,7 +84,7 @@ export class Stage {
     const from = join(root, source);
     if (!existsSync(from)) throw new Error(`${source} is missing: run 'npm run build' first`);
     for (const entry of readdirSync(from, { recursive: true, withFileTypes: true })) {
-      const path = relative(from, join(entry.parentPath ?? entry.path, entry.name));
+      const path = relative(from, join(entry.parentPath, entry.name));
       if (entry.isFile() && isWanted(path)) this.add(join(source, path), join(target, path));
     }
   }

@@ -16,7 +16,7 @@ export function install({ isReal }) {
   const lock = readFileSync(join(ROOT, 'package-lock.json'), 'utf8');
   const stamp = join(ROOT, 'node_modules/.quickstart-lock');
   if (existsSync(stamp) && readFileSync(stamp, 'utf8') === lock) return;
-  say('Installing npm packages (native ones are compiled: about two minutes)');
+  say('Installing npm packages');
   run('npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error'], { stdio: SHOW_OUTPUT });
   writeFileSync(stamp, lock);
 }

@@ -128,9 +128,9 @@ const operator = (name, args) => ({
   sources: ['test/operator/', 'test/simulation/linearizability.', ...INSTANCES, ...STORAGE, ...CLUSTER],
   command: [...OWN_NETWORK, ...script('test:operator', '--', ...args.split(' '))],
 });
-/** `npm test` as a stranger runs it, on a plain Debian. @type {(node: number, args: string) => Suite} */
-const checkout = (node, args) => ({
-  ...byScript(`checkout/node-${node}`, `test/checkout/run.mjs --node ${node} ${args}`, ['test/checkout/'], PACKAGES),
+/** `npm test` as a stranger runs it, on a plain Debian. @type {(name: string, args: string) => Suite} */
+const checkout = (name, args) => ({
+  ...byScript(`checkout/${name}`, `test/checkout/run.mjs ${args}`, ['test/checkout/'], PACKAGES),
   cores: 'all',
 });
 
@@ -323,9 +323,9 @@ export const SUITES = [
   operator('real', '--real --steps 300'),
   operator('upgraded', '--real --protected 1 --upgrades 1 --steps 60'),
 
-  checkout(20, '--from shallow-clone'),
-  checkout(22, '--from tarball --no-root'),
-  checkout(24, '--from tarball --release trixie'),
+  checkout('shallow-clone', '--from shallow-clone'),
+  checkout('without-root', '--from tarball --no-root'),
+  checkout('debian-13', '--from tarball --release trixie'),
 
   ...['zfs', 'lvm', 'lvm-thick', 'lvmcluster', 'ceph', 'cephfs'].map((kind) => inGuest(kind, kind, 'driver-suite.ts', STORAGE)),
   inGuest('tour', '--tour', 'tour.sh', STORAGE),

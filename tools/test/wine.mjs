@@ -7,7 +7,7 @@ import { isRoot, unpack } from '../debian.mjs';
 const BUILTIN_MARK_OFFSET = 64;
 
 /**
- * Unpacks Wine 10 from trixie with all that it needs, for a chroot. The Wine 8 of bookworm cannot start Node 24.
+ * Unpacks Wine 10 from trixie with all that it needs, for a chroot. The Wine 8 of bookworm cannot start a current Node.
  * @param {string} cache
  * @param {import('../debian.mjs').Say} say
  * @returns {string | undefined} The root directory. Undefined if it is not available.

@@ -219,7 +219,7 @@ export class SftpClient {
     const handle = await this.openFile(file, writeFlags(false));
     const inFlight: Promise<Buffer>[] = [];
     try {
-      for (let offset = 0; ; ) {
+      for (let offset = 0; ;) {
         const isFull = inFlight.length * this.writeBytes >= IN_FLIGHT_BYTES;
         const buffer = isFull ? await inFlight.shift()! : Buffer.allocUnsafe(this.writeBytes);
         const count = fill(buffer);
@@ -278,7 +278,7 @@ export class SftpClient {
     };
     const ahead: ReturnType<typeof ask>[] = [];
     try {
-      for (let asked = from; ; ) {
+      for (let asked = from; ;) {
         for (; ahead.length * this.chunkBytes < IN_FLIGHT_BYTES; asked += this.chunkBytes) ahead.push(ask(asked, this.chunkBytes));
         const { offset, length, data } = ahead.shift()!;
         const chunk = await data;

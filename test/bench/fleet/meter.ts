@@ -30,7 +30,7 @@ export const sentBytes = (): number => Number(/lo:\s*(\d+)/.exec(readFileSync('/
 export async function untilAtRest(members: readonly Member[], isPinged = false): Promise<void> {
   const restMs = REST_MS * Math.sqrt(members.length) + (isPinged ? PINGS_MS : 0);
   const deadline = performance.now() + PATIENCE_MS;
-  for (let quiet = 0; quiet < 2; ) {
+  for (let quiet = 0; quiet < 2;) {
     if (performance.now() > deadline) throw new Error('The members did not come to rest');
     const starts = members.map((member) => ({ member, before: schedule(member) }));
     await pause(LOOK_MS);

@@ -3,7 +3,6 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { RESTIC } from '../../../tools/restic.mjs';
 import { ROOT } from '../../harness/root.js';
-import { useOurSqlite } from '../released-sqlite.mjs';
 import type { Programs } from './member.js';
 
 export function realPrograms(checkout = ROOT): Programs {
@@ -17,7 +16,6 @@ export function fakePrograms(checkout = ROOT): Programs {
 /** @returns The built checkout of a release. */
 export function releasedCheckout(version: string): string {
   const checkout = execFileSync(process.execPath, [join(ROOT, 'test/fixtures/released-daemon.mjs'), version], { encoding: 'utf8' }).trim();
-  useOurSqlite(checkout);
   return checkout;
 }
 

@@ -104,7 +104,7 @@ class DiskWork {
     if (log.last.index < known.acknowledged || log.last.index > known.begun) throw new Error(`the log ends at ${log.last.index}`);
     if (applied < log.base.index) throw new Error(`between ${applied} and ${log.base.index} something is missing`);
     if (state.hardState.term < known.term) throw new Error(`the term is ${state.hardState.term}`);
-    for (let next = log.base.index + 1; next <= log.last.index; ) {
+    for (let next = log.base.index + 1; next <= log.last.index;) {
       const some = await log.read(next, 10_000);
       if (some.length === 0) throw new Error(`entry ${next} cannot be read`);
       for (const found of some)

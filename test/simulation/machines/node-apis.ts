@@ -121,7 +121,7 @@ function replaceFiles(): void {
     stat: on(stat as (path: Path) => Promise<fs.Stats>, (_, path) => real.statSync(path)),
     readdir: on(readdir as (path: Path) => Promise<string[]>, (_, path) => real.readdirSync(path)),
     readFile: on(readFile as (path: Path, options?: BufferEncoding) => Promise<string | Buffer>, (_, path, [options]) =>
-      real.readFileSync(path, options),
+      real.readFileSync(path, { encoding: options }),
     ),
     mkdir: on(mkdir as (path: Path, options?: fs.MakeDirectoryOptions) => Promise<string | undefined>, (disk, path, [options]) => {
       const first = real.mkdirSync(path, options);

@@ -4,7 +4,6 @@ import type { Process } from './process.js';
 
 // Node's own, before they are replaced.
 const afterThisTurn = globalThis.setImmediate;
-/** One for all runs: before Node 24, each storage that was ever used slows down every later promise. */
 const running = new AsyncLocalStorage<Process>();
 /** A storm of messages takes hardly any simulated time, so the limit of time does not end it. A busy run has a tenth of this in all. */
 const EVENTS_PER_SECOND_MAX = 500_000;

@@ -19,8 +19,8 @@ const roots = readdirSync(DAEMON, { recursive: true, encoding: 'utf8' })
 /** @type {TS.CompilerOptions} */
 const options = {
   module: ts.ModuleKind.NodeNext,
-  target: ts.ScriptTarget.ES2023,
-  lib: ['lib.es2023.d.ts'],
+  target: ts.ScriptTarget.ESNext,
+  lib: ['lib.esnext.d.ts'],
   types: [],
   strict: true,
   experimentalDecorators: true,

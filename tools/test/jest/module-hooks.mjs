@@ -19,7 +19,7 @@ function sourceOf(specifier, parent) {
   return existsSync(source) ? source.href : undefined;
 }
 
-/** @type {import('node:module').ResolveHook} */
+/** @type {import('node:module').ResolveHookSync} */
 export function resolve(specifier, context, next) {
   const { parentURL = '' } = context;
   if (!parentURL.startsWith(ROOT) || parentURL.includes('/node_modules/', ROOT.length - 1)) return next(specifier, context);
@@ -27,7 +27,7 @@ export function resolve(specifier, context, next) {
   return url === undefined ? next(specifier, context) : { url, format: 'module', shortCircuit: true };
 }
 
-/** @type {import('node:module').LoadHook} */
+/** @type {import('node:module').LoadHookSync} */
 export function load(url, context, next) {
   if (!url.endsWith('.ts')) return next(url, context);
   return { format: 'module', source: compile(fileURLToPath(url)).code, shortCircuit: true };

@@ -1,30 +1,17 @@
 /** Runs test files with jest-circus in the main context of this process, one after the other. */
-import { AsyncLocalStorage } from 'node:async_hooks';
-import { createRequire, register } from 'node:module';
+import { createRequire, registerHooks } from 'node:module';
 import { pathToFileURL } from 'node:url';
 import { setGlobals } from './globals.mjs';
 import { resetJest } from './jest-object.mjs';
+import { load, resolve } from './module-hooks.mjs';
 import { mapStackTraces } from './stack-traces.mjs';
-import { withoutAsyncContext } from './test-context.mjs';
 import { Timeouts } from './timeouts.mjs';
 
 const require = createRequire(import.meta.url);
 const circus = require('jest-circus/runner').default;
 
-register('./module-hooks.mjs', import.meta.url);
+registerHooks({ resolve, load });
 mapStackTraces();
-
-/**
- * Before Node 24, each storage that was ever used slows down every later promise.
- * @type {Set<AsyncLocalStorage<unknown>>}
- */
-const usedStorages = new Set();
-AsyncLocalStorage.prototype.run = new Proxy(Reflect.get(AsyncLocalStorage.prototype, 'run'), {
-  apply(run, storage, args) {
-    usedStorages.add(storage);
-    return Reflect.apply(run, storage, args);
-  },
-});
 
 /** The part of jest's runtime that jest-circus calls, on top of Node's own module loader. */
 const runtime = {
@@ -32,7 +19,7 @@ const runtime = {
   requireInternalModule(path) {
     delete require.cache[path];
     Reflect.set(globalThis, Symbol.for('EVENT_HANDLERS'), undefined);
-    return withoutAsyncContext(() => require(path));
+    return require(path);
   },
   requireModule: require,
   unstable_shouldLoadAsEsm: () => true,
@@ -60,8 +47,6 @@ export async function runFile(path, globalConfig, config) {
     result = await circus(globalConfig, config, { global: globalThis, handleTestEvent: timeouts.handleTestEvent }, runtime, path);
   } finally {
     resetJest();
-    for (const storage of usedStorages) storage.disable();
-    usedStorages.clear();
     for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];
     Object.assign(process.env, environment);
   }

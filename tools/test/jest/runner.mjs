@@ -52,7 +52,7 @@ export default class Runner {
     /** @type {typeof import('jest-worker')} */
     const { Worker } = createRequire(import.meta.url)('jest-worker');
     const numWorkers = Math.min(this.globalConfig.maxWorkers, tests.length);
-    const workers = new Worker(join(import.meta.dirname, 'worker.cjs'), {
+    const workers = new Worker(join(import.meta.dirname, 'run-file.mjs'), {
       exposedMethods: ['runFile'],
       numWorkers,
       maxRetries: 0,

@@ -51,7 +51,7 @@ export interface Resolved {
 export function resolve(top: Command, argv: readonly string[], inherited: FlagSet): Resolved {
   const path = [top];
   let rest = [...argv];
-  for (let current = top; ; ) {
+  for (let current = top; ;) {
     const flags = { ...inherited, ...current.flags };
     const [word] = stripFlags(flags, rest);
     const next = word === undefined ? undefined : findSubcommand(current.commands, word);

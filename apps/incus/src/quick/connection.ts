@@ -12,7 +12,7 @@ export class Connection {
 
   /** Sends all bytes. While the socket's buffer is full, other connections are served. */
   async send(bytes: Uint8Array): Promise<void> {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const sent = host.send(this.fd, bytes.buffer as ArrayBuffer, bytes.byteOffset + at, bytes.length - at);
       at += sent;
       if (sent === 0) await writable(this.fd);
@@ -21,7 +21,7 @@ export class Connection {
 
   /** Text before a mark; both are taken. */
   async until(mark: string): Promise<string> {
-    for (let from = 0; ; ) {
+    for (let from = 0; ;) {
       const at = this.indexOf(mark, from);
       if (at >= 0) {
         const text = textOf(this.bytes.subarray(0, at));

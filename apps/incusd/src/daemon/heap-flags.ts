@@ -1,10 +1,8 @@
 /**
- * Flags of V8 that keep a transfer from causing full collections (decision 78). The buffers of a stream are garbage at once, but count
+ * Flags of V8 that keep a transfer from causing many full collections (decision 78). The buffers of a stream are garbage at once, but count
  * towards the heap's limit until V8 next collects the young objects.
  */
 export const HEAP_FLAGS: readonly string[] = [
   // After a quiet time, V8 would set that limit only a tenth above the live objects.
   '--heap-growing-percent=100',
-  // V8 collects the young objects when their buffers fill twice this size. Node 20 lacks the flag, and needs none.
-  ...(Number.parseInt(process.versions.v8, 10) >= 12 ? ['--scavenger-max-new-space-capacity-mb=4'] : []),
 ];

@@ -91,7 +91,7 @@ function parseIpv6(text: string): number[] | undefined {
   const bytes: number[] = [];
   /** Where `::` stands among the bytes. */
   let gap = text.startsWith('::') ? 0 : -1;
-  for (let at = gap === 0 ? 2 : 0; at < text.length && bytes.length <= 16; ) {
+  for (let at = gap === 0 ? 2 : 0; at < text.length && bytes.length <= 16;) {
     const start = at;
     let group = 0;
     for (; at < text.length && at - start < 4 && hexDigit(text.charCodeAt(at)) >= 0; at++)

@@ -43,7 +43,7 @@ export async function* bodyOf(
   let reply = first;
   let bytes = 0;
   const guard = new ProgressGuard();
-  for (let failures = 0; ; ) {
+  for (let failures = 0; ;) {
     const [current, resumedAt] = [reply, bytes];
     try {
       for await (const chunk of guard.watch(current)) {

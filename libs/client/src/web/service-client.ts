@@ -59,7 +59,9 @@ export class ServiceClient {
     const { method, headers, signal } = init;
     const body = typeof init.body === 'string' || init.body instanceof URLSearchParams ? init.body.toString() : undefined;
     const answer = await this.call(url, { method, headers, signal, body });
-    const pairs = Object.entries(answer.headers).flatMap(([name, values = []]) => [values].flat().map((value) => [name, value]));
+    const pairs = Object.entries(answer.headers).flatMap(([name, values = []]) =>
+      [values].flat().map((value): [string, string] => [name, value]),
+    );
     return new Response(answer.text === '' ? null : answer.text, { status: answer.status, headers: pairs });
   };
 
@@ -81,6 +83,6 @@ function reasonOf(error: unknown): string {
   const { code = '' } = cause as NodeJS.ErrnoException;
   // When all addresses of a name fail, the error has a code and no message.
   const reason = messageOf(cause) || code;
-  // Node 24 appends advice about a flag of its own, which does not apply here.
+  // Node appends advice about a flag of its own, which does not apply here.
   return UNTRUSTED.test(String(code)) ? `${reason.replace(/;.*--use-system-ca.*/, '')}; its CA is not trusted` : reason;
 }

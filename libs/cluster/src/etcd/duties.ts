@@ -33,7 +33,7 @@ export async function keepCompact(
   { isInCharge, onWarning }: { readonly isInCharge: () => boolean; readonly onWarning: (message: string) => void },
 ): Promise<void> {
   // A new leader looks at once, since it does not know how long the log is.
-  for (let dueAtBytes = 0; !session.isOver(); ) {
+  for (let dueAtBytes = 0; !session.isOver();) {
     if (!isInCharge()) dueAtBytes = 0;
     if (!isInCharge() || session.watchedBytes < dueAtBytes) {
       await session.changes.next();

@@ -30,8 +30,7 @@ export interface Compare {
 }
 
 export type Operation =
-  | { readonly put: { readonly key: string; readonly value: Uint8Array; readonly lease?: number } }
-  | { readonly deleteRange: KeyRange };
+  { readonly put: { readonly key: string; readonly value: Uint8Array; readonly lease?: number } } | { readonly deleteRange: KeyRange };
 
 export interface WatchEvent {
   readonly isDeletion: boolean;

@@ -75,7 +75,7 @@ export class Proposals {
    */
   async awaitLock(granted: Promise<void>, calledMs: number): Promise<void> {
     const its = granted.then(() => true);
-    for (let isIts = false; ; ) {
+    for (let isIts = false; ;) {
       const leftMs = this.endOf(calledMs, Number.POSITIVE_INFINITY) - performance.now();
       if (leftMs <= 0) throw this.givenUp(false);
       if (isIts) return;

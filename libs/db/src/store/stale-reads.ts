@@ -9,7 +9,6 @@ import { AsyncLocalStorage } from 'node:async_hooks';
  */
 export class StaleReads {
   private static readonly surrounding = new AsyncLocalStorage<StaleReads>();
-  private static readonly open = new Set<StaleReads>();
   private isCutOff = false;
   private isOver = false;
 
@@ -29,15 +28,11 @@ export class StaleReads {
   }
 
   run<T>(work: () => T): T {
-    StaleReads.open.add(this);
     return StaleReads.surrounding.run(this, work);
   }
 
   end(): void {
     this.isOver = true;
-    StaleReads.open.delete(this);
-    // Before Node 24, an enabled storage slows down every promise of the process.
-    if (StaleReads.open.size === 0) StaleReads.surrounding.disable();
   }
 
   /** Asks once, and not again when there was no answer: a request reads several times. */

@@ -4,11 +4,7 @@ import { Connection } from '../sqlite/connection.js';
 
 /** Why a server has something to do although nobody asks it. */
 export type Activation =
-  | 'auto-started instances'
-  | 'scheduled instance snapshots'
-  | 'scheduled volume snapshots'
-  | 'backup repositories'
-  | 'notification targets';
+  'auto-started instances' | 'scheduled instance snapshots' | 'scheduled volume snapshots' | 'backup repositories' | 'notification targets';
 
 const CONFIG = `SELECT i.id, c.key, c.value, 0 AS layer FROM instances i JOIN instances_config c ON c.instance_id = i.id
   UNION ALL SELECT i.id, c.key, c.value, -x.apply_order FROM instances i JOIN instances_profiles x ON x.instance_id = i.id

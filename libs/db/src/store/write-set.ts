@@ -115,7 +115,7 @@ function isOvertaken(value: unknown): value is Overtaken {
 
 function linesOf(bytes: Buffer): string[] {
   const lines: string[] = [];
-  for (let from = 0; from < bytes.length; ) {
+  for (let from = 0; from < bytes.length;) {
     const end = bytes.indexOf(NEWLINE, from);
     if (end === -1) throw new SyntaxError('a command ends with a newline');
     lines.push(bytes.toString('utf8', from, end));

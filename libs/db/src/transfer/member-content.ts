@@ -192,7 +192,7 @@ const ROW_BYTES = 600;
 
 async function inBatches(store: Store, whole: readonly StoredObject[], put: (tx: Tx, object: StoredObject) => void): Promise<void> {
   const objects = whole.flatMap(inSteps);
-  for (let from = 0; from < objects.length; ) {
+  for (let from = 0; from < objects.length;) {
     let to = from;
     for (let bytes = 0; to < objects.length && (to === from || bytes < BATCH_BYTES); to++) bytes += bytesOf(objects[to]);
     const batch = objects.slice(from, to);

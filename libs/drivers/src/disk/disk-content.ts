@@ -20,7 +20,7 @@ const FIRST_BYTES = 64 * 1024 ** 2;
 const isEmpty = (chunk: Buffer): boolean => chunk.equals(NOTHING.subarray(0, chunk.length));
 
 export async function* allPieces(disk: FileHandle, from = 0, to = Number.MAX_SAFE_INTEGER): AsyncGenerator<Piece> {
-  for (let at = from; at < to; ) {
+  for (let at = from; at < to;) {
     const buffer = Buffer.allocUnsafe(Math.min(READ_BYTES, to - at));
     const { bytesRead } = await disk.read(buffer, 0, buffer.length, at);
     if (bytesRead === 0) return;

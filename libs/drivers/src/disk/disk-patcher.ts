@@ -47,6 +47,6 @@ export class DiskPatcher {
   }
 
   private async writeAll(at: number, data: Buffer): Promise<void> {
-    for (let done = 0; done < data.length; ) done += (await this.handle.write(data, done, data.length - done, at + done)).bytesWritten;
+    for (let done = 0; done < data.length;) done += (await this.handle.write(data, done, data.length - done, at + done)).bytesWritten;
   }
 }

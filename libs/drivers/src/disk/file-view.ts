@@ -36,7 +36,7 @@ export async function openFileView(path: string, since?: Mark): Promise<DiskView
     },
     async read(at, length, into = Buffer.allocUnsafe(length)) {
       const buffer = into.subarray(0, length);
-      for (let filled = 0; filled < length; ) {
+      for (let filled = 0; filled < length;) {
         const { bytesRead } = await file.read(buffer, filled, length - filled, at + filled);
         if (bytesRead === 0) throw new Fault('internal', `The disk ends at byte ${at + filled}, but had ${bytes} bytes`);
         filled += bytesRead;

@@ -86,7 +86,7 @@ export class SparseWriter {
   }
 
   private async writeAll(at: number, data: Buffer): Promise<void> {
-    for (let done = 0; done < data.length; ) done += (await this.handle.write(data, done, data.length - done, at + done)).bytesWritten;
+    for (let done = 0; done < data.length;) done += (await this.handle.write(data, done, data.length - done, at + done)).bytesWritten;
   }
 
   private *cellsOf(from: number, to: number): Generator<number> {
@@ -109,7 +109,7 @@ export class SparseWriter {
 /** Splits a buffer into runs of zeros and of data, at the block boundaries of the disk. @param at Its position on the disk. */
 function* runsIn(data: Buffer, at: number): Generator<{ readonly from: number; readonly to: number; readonly isZero: boolean }> {
   let [from, isZero] = [0, false];
-  for (let start = 0; start < data.length; ) {
+  for (let start = 0; start < data.length;) {
     const end = Math.min(data.length, start + BLOCK_BYTES - ((at + start) % BLOCK_BYTES));
     if ((data.compare(ZEROS, 0, end - start, start, end) === 0) !== isZero) {
       if (start > from) yield { from, to: start, isZero };

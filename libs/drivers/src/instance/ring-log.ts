@@ -37,7 +37,7 @@ async function totalOf(file: FileHandle): Promise<number> {
 
 async function bytesOf(file: FileHandle, start: number, end: number): Promise<Buffer> {
   const bytes = Buffer.alloc(end - start);
-  for (let done = 0; done < bytes.length; ) {
+  for (let done = 0; done < bytes.length;) {
     const at = (start + done) % RING_BYTES;
     const { bytesRead } = await file.read(bytes, done, Math.min(bytes.length - done, RING_BYTES - at), HEAD_BYTES + at);
     // A power cut can leave the count without its bytes.

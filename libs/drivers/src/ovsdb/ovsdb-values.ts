@@ -1,9 +1,7 @@
 /** Values as OVSDB has them on the wire (RFC 7047, section 5.1). */
 export type OvsdbAtom = string | number | boolean | readonly ['uuid', string] | readonly ['named-uuid', string];
 export type OvsdbValue =
-  | OvsdbAtom
-  | readonly ['set', readonly OvsdbAtom[]]
-  | readonly ['map', readonly (readonly [OvsdbAtom, OvsdbAtom])[]];
+  OvsdbAtom | readonly ['set', readonly OvsdbAtom[]] | readonly ['map', readonly (readonly [OvsdbAtom, OvsdbAtom])[]];
 export type OvsdbRow = Readonly<Record<string, OvsdbValue>>;
 
 export const ovsdbSet = (atoms: readonly OvsdbAtom[]): OvsdbValue => ['set', atoms];

@@ -127,7 +127,7 @@ export class MemoryTree {
     const above: MemoryNode[] = [];
     let at = this.root;
     let rest = path.split('/').filter((part) => part !== '' && part !== '.');
-    for (let links = 0; rest.length > 0; ) {
+    for (let links = 0; rest.length > 0;) {
       const [part = '', ...after] = rest;
       rest = after;
       if (part === '..') {

@@ -7,7 +7,7 @@ const PAGE = 1000;
 
 /** All records from the oldest, a page at a time. */
 export async function* allRecords(client: IncusClient): AsyncGenerator<AuditRecord> {
-  for (let after = 0; ; ) {
+  for (let after = 0; ;) {
     const { value } = await client.get<AuditRecord[]>('/1.0/x-audit', { query: { after, limit: PAGE } });
     yield* value;
     after = value.at(-1)?.id ?? 0;

@@ -44,7 +44,7 @@ export class ClusterShutdownService {
     });
     const deadlineMs = performance.now() + CONFIRM_MS;
     const isAwaited = ({ state, nodeId }: ShutdownMember): boolean => state === 'asked' && this.canTakePart(nodeId);
-    for (let hasBegun = false; !hasBegun; ) {
+    for (let hasBegun = false; !hasBegun;) {
       await until(() => !this.store.readNow(listShutdownMembers).some(isAwaited), deadlineMs - performance.now(), LOOK_MS);
       const isLate = performance.now() >= deadlineMs;
       hasBegun = await this.store.transaction(async (tx) => {

@@ -10,9 +10,7 @@ export interface ServedFile {
 
 type Headers = Readonly<Record<string, string>>;
 type Range =
-  | { readonly kind: 'all' }
-  | { readonly kind: 'part'; readonly first: number; readonly last: number }
-  | { readonly kind: 'impossible' };
+  { readonly kind: 'all' } | { readonly kind: 'part'; readonly first: number; readonly last: number } | { readonly kind: 'impossible' };
 
 const CHUNK_BYTES = 512 * 1024;
 
@@ -64,7 +62,7 @@ async function sendFile(file: FileHandle, headers: Headers, request: IncomingMes
 async function copyTo(response: ServerResponse, file: FileHandle, first: number, last: number): Promise<void> {
   let [ready, spare] = [Buffer.allocUnsafe(CHUNK_BYTES), Buffer.allocUnsafe(CHUNK_BYTES)];
   let sending: Promise<void> = Promise.resolve();
-  for (let position = first; position <= last; ) {
+  for (let position = first; position <= last;) {
     const { bytesRead } = await file.read(ready, 0, Math.min(CHUNK_BYTES, last - position + 1), position);
     if (bytesRead === 0) throw new Error('the file was truncated while it was read');
     await sending;

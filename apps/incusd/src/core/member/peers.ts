@@ -24,8 +24,7 @@ import { tryPort } from './open-port.js';
 
 /** What one of the others said: a value, or why there is none. */
 export type PeerAnswer<T> =
-  | { readonly node: NodeRecord; readonly value: T }
-  | { readonly node: NodeRecord; readonly value: undefined; readonly error: unknown };
+  { readonly node: NodeRecord; readonly value: T } | { readonly node: NodeRecord; readonly value: undefined; readonly error: unknown };
 
 export interface PeerOptions {
   readonly timeoutMs?: number;

@@ -84,7 +84,7 @@ export class WarningsService {
     @Log private readonly log: Log,
   ) {
     this.pruning = trustedClock.sweeps('could not delete old warnings', async (nowMs) => {
-      for (let hasMore = true; hasMore; ) hasMore = await store.transaction(async (tx) => pruneWarnings(tx, nowMs, DAY_MS));
+      for (let hasMore = true; hasMore;) hasMore = await store.transaction(async (tx) => pruneWarnings(tx, nowMs, DAY_MS));
     });
   }
 

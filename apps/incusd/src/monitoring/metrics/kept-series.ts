@@ -56,7 +56,7 @@ export class KeptSeries<Key> {
 
   /** @param allowed The projects of a restricted caller. */
   async pieces(allowed: ReadonlySet<string> | undefined): Promise<readonly Buffer[]> {
-    for (let written = 0; this.changed.size > 0; ) {
+    for (let written = 0; this.changed.size > 0;) {
       for (const page of firstOf(this.changed, 1)) written += this.write(page);
       if (written < PAGE) continue;
       written = 0;

@@ -49,5 +49,5 @@ async function mergeRun(file: FileHandle, ring: Ring, { firstStep, rows }: Run):
     encodeRow(bytes, at, step, mergeRows(decodeRow(bytes, at, step), row));
   }
   // A write that fills the disk is short, and only the next one fails.
-  for (let done = 0; done < bytes.length; ) done += (await file.write(bytes, done, bytes.length - done, position + done)).bytesWritten;
+  for (let done = 0; done < bytes.length;) done += (await file.write(bytes, done, bytes.length - done, position + done)).bytesWritten;
 }

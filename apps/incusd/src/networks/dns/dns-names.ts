@@ -49,7 +49,7 @@ export function readName(message: Buffer, from: number): { readonly labels: Buff
   const labels: Buffer[] = [];
   let end: number | undefined;
   let size = 1;
-  for (let at = from; ; ) {
+  for (let at = from; ;) {
     const length = message.readUInt8(at);
     if (length === 0) return { labels, end: end ?? at + 1 };
     if (length >= 0xc0) {

@@ -63,7 +63,7 @@ export class LeaseRenewer {
     this.lease.adoptEpoch();
     const isPromised = this.store.readNow((view) => findLeaseMs(view, this.thisMember.id)) !== undefined;
     if (isPromised && this.lease.current === undefined) this.lease.beginExpired();
-    for (const deadline = performance.now() + START_MS; performance.now() < deadline; ) {
+    for (const deadline = performance.now() + START_MS; performance.now() < deadline;) {
       const pauseMs = await this.round();
       if (this.lease.current?.state !== 'expired') break;
       await clock.sleep(Math.min(pauseMs ?? 100, 100));

@@ -147,7 +147,7 @@ export class VolumeInstants {
       );
     for (const { name } of volumes.filter((volume) => this.writers.writersOf(volume).areElsewhere))
       caller?.warn?.(`Instances of other members use volume ${quote(name)}, and were not frozen while it was read`);
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       // A start either ends, or waits for the volume's lock to fill it.
       await until(() => !writersNow().some(({ id }) => this.writers.isStarting(id)), WRITER_WAIT_MS, POLL_MS, signal);
       const writers = [...locked, ...writersNow()];

@@ -22,7 +22,7 @@ export class S3Upload implements ExportDestination {
   constructor(private readonly object: S3Object) {}
 
   async write(chunk: Buffer, signal: AbortSignal): Promise<void> {
-    for (let rest = chunk; rest.length > 0; ) {
+    for (let rest = chunk; rest.length > 0;) {
       if (this.filled === partBytes(this.etags.length)) await this.sendPart(signal);
       if (this.part.length !== partBytes(this.etags.length)) this.part = Buffer.allocUnsafe(partBytes(this.etags.length));
       const copied = rest.copy(this.part, this.filled);

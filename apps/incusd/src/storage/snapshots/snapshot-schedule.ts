@@ -63,7 +63,7 @@ export function nextScheduledMs(schedule: string, instanceId: number, afterMs: n
 }
 
 function nextMatchMs(fields: Fields, afterMs: number): number | undefined {
-  for (let ms = (Math.floor(afterMs / MINUTE_MS) + 1) * MINUTE_MS; ms < afterMs + SEARCHED_MS; ) {
+  for (let ms = (Math.floor(afterMs / MINUTE_MS) + 1) * MINUTE_MS; ms < afterMs + SEARCHED_MS;) {
     const date = new Date(ms);
     const at = minuteOf(date);
     if (!isInMonth(fields, at.month)) ms = midnightAfter(ms, new Date(date.getFullYear(), date.getMonth() + 1, 1));
@@ -87,7 +87,7 @@ const MINUTE_MS = 60_000;
 
 /** Steps back in real time, so that a local hour that was skipped is never found. */
 function lastMatchMs(fields: Fields, { afterMs, untilMs }: Period): number | undefined {
-  for (let ms = Math.floor(untilMs / MINUTE_MS) * MINUTE_MS; ms > afterMs; ) {
+  for (let ms = Math.floor(untilMs / MINUTE_MS) * MINUTE_MS; ms > afterMs;) {
     const at = minuteOf(new Date(ms));
     // A day may have 23 hours, so its first two are left to the next rounds.
     if (!isOnDay(fields, at)) ms -= (Math.max(0, at.hour - 2) * 60 + at.minute + 1) * MINUTE_MS;

@@ -108,7 +108,7 @@ export class SnapshotScheduler {
     const wasHeld = this.postponed.get(kind);
     const held = new Set<number>();
     const due: SnapshotOwner[] = [];
-    for (let afterId: number | undefined = 0; afterId !== undefined; ) {
+    for (let afterId: number | undefined = 0; afterId !== undefined;) {
       if (afterId > 0) await nextTurn();
       const page = { afterId, size: PAGE };
       afterId = this.store.readNow((view) => {

@@ -29,7 +29,7 @@ export class EntryReader {
       const entries: LogEntry[] = [];
       try {
         let room = bytesMax;
-        for (let next = from; room > 0; ) {
+        for (let next = from; room > 0;) {
           const run = this.runFrom(next, room);
           if (run.length === 0) break;
           for (const entry of await this.readRun(run)) {

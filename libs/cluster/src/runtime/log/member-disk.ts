@@ -232,7 +232,7 @@ export class MemberDisk {
 
   private async entriesFrom(first: LogIndex): Promise<readonly LogEntry[]> {
     const entries: LogEntry[] = [];
-    for (let next = first; next <= this.log.last.index; ) {
+    for (let next = first; next <= this.log.last.index;) {
       const some = await this.log.read(next, READ_BYTES);
       if (some.length === 0) break;
       for (const entry of some) entries.push(entry);

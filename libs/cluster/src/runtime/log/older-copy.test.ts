@@ -58,7 +58,7 @@ class Node {
 }
 
 async function exchange(nodes: ReadonlyMap<MemberId, Node>): Promise<void> {
-  for (let some = true; some; ) {
+  for (let some = true; some;) {
     const messages = [...nodes.values()].flatMap((node) => node.sent.splice(0));
     some = messages.length > 0;
     for (const message of messages) await nodes.get(message.to)?.input({ kind: 'receive', message });

@@ -65,7 +65,7 @@ const text = ({ payload }: LogEntry): string => (payload.kind === 'command' ? ne
 
 async function readAll(log: SegmentedLog): Promise<Map<number, string>> {
   const found = new Map<number, string>();
-  for (let next = log.base.index + 1; next <= log.last.index; ) {
+  for (let next = log.base.index + 1; next <= log.last.index;) {
     const some = await log.read(next, 4096);
     for (const entry of some) found.set(entry.index, `${entry.term} ${text(entry)}`);
     next += some.length;

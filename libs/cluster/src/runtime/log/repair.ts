@@ -128,7 +128,7 @@ async function lastKnown(log: string, { salt }: Identity): Promise<Known> {
   for (const segment of await listSegments(log)) {
     const seed = seedOf(salt, segment);
     const bytes = await readFile(join(log, segmentName(segment)));
-    for (let offset = bytes.indexOf(MAGIC); offset >= 0; ) {
+    for (let offset = bytes.indexOf(MAGIC); offset >= 0;) {
       const frame = decodeFrame(bytes, offset, seed);
       const record = frame?.record;
       if (record?.kind === 'entry') index = Math.max(index, record.entry.index);

@@ -21,7 +21,7 @@ const hardState = (term: number, votedFor?: string) => ({
 });
 async function says(log: SegmentedLog) {
   const entries: string[] = [];
-  for (let next = log.base.index + 1; next <= log.last.index; ) {
+  for (let next = log.base.index + 1; next <= log.last.index;) {
     const some = await log.read(next, 100);
     for (const one of some) entries.push(`${one.index}/${one.term}`);
     next += some.length;

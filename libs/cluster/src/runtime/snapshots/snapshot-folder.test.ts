@@ -38,7 +38,7 @@ async function receive(
 }
 async function readAll(snapshots: SnapshotFolder): Promise<{ readonly index: number; readonly data: Buffer } | undefined> {
   const parts: Uint8Array[] = [];
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const chunk = await snapshots.read(snapshots.newest(), offset, 128);
     if (chunk === undefined) return undefined;
     if (chunk.data.length === 0) return { index: chunk.snapshot.index, data: Buffer.concat(parts) };

@@ -9,7 +9,7 @@ import type { ToWorker } from './protocol.js';
 const port = parentPort;
 invariant(port !== null, 'this is the code of a worker');
 const consensus = new Consensus({
-  post: (messages, transfers) => port.postMessage(messages, transfers),
+  post: (messages, transfers) => port.postMessage(messages, transfers as ArrayBuffer[]),
   soon: setImmediate,
   openTransport,
   probeOf: probeOfFolder,

@@ -18,15 +18,7 @@ export interface ProxyRecord {
 
 /** `closed`: the port accepts no connection. `unsupported`: no NIC is on a network that the proxy can use. */
 export type RouteBackendState =
-  | 'online'
-  | 'starting'
-  | 'unhealthy'
-  | 'frozen'
-  | 'stopping'
-  | 'stopped'
-  | 'closed'
-  | 'no-address'
-  | 'unsupported';
+  'online' | 'starting' | 'unhealthy' | 'frozen' | 'stopping' | 'stopped' | 'closed' | 'no-address' | 'unsupported';
 
 export interface RouteBackendRecord {
   readonly instanceId: number;

@@ -9,8 +9,7 @@ type Row = Readonly<Record<string, CellValue>>;
 
 /** The owner of a row: an instance on any member, all users of a profile, all instances of a project, or those that have a tie. */
 export type RowOwner =
-  | { readonly kind: 'instance' | 'profile' | 'project'; readonly id: number }
-  | { readonly kind: 'tie'; readonly tie: string };
+  { readonly kind: 'instance' | 'profile' | 'project'; readonly id: number } | { readonly kind: 'tie'; readonly tie: string };
 
 const CUSTOM = 2;
 

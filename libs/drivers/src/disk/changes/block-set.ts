@@ -42,7 +42,7 @@ export class BlockSet {
   /** Adds every block that the range touches. */
   add({ start, end }: ByteRange): void {
     const last = Math.min(Math.ceil(end / this.blockBytes), this.blocks);
-    for (let block = Math.floor(start / this.blockBytes); block < last; ) {
+    for (let block = Math.floor(start / this.blockBytes); block < last;) {
       const index = block >> 3;
       const wholeBytes = block % 8 === 0 ? (last - block) >> 3 : 0;
       if (wholeBytes > 0) this.bits.fill(0xff, index, index + wholeBytes);
@@ -52,7 +52,7 @@ export class BlockSet {
   }
 
   async *ranges(): AsyncGenerator<ByteRange> {
-    for (let first = this.next(0, true); first < this.blocks; ) {
+    for (let first = this.next(0, true); first < this.blocks;) {
       const last = this.next(first, false);
       yield { start: first * this.blockBytes, end: Math.min(last * this.blockBytes, this.diskBytes) };
       first = this.next(last, true);
@@ -62,7 +62,7 @@ export class BlockSet {
   /** The next block that is, or is not, in the set. The number of blocks if there is none. */
   private next(from: number, isIn: boolean): number {
     const skipped = isIn ? 0 : 0xff;
-    for (let block = from; block < this.blocks; ) {
+    for (let block = from; block < this.blocks;) {
       const byte = this.bits[block >> 3] ?? 0;
       if (byte === skipped) block = (block | 7) + 1;
       else if (((byte >> (block % 8)) & 1) === Number(isIn)) return block;

@@ -95,7 +95,7 @@ describe('the parser of replies', () => {
   function conversation(random: Seeded): { readonly stream: Buffer; readonly content: Buffer } {
     const content = Buffer.alloc(BYTES);
     const chunks = [opening(GIB), chunk(2, STATUS, true, numbers(CONTEXT, random.between(1, GIB), random.below(4)))];
-    for (let at = 0; at < BYTES; ) {
+    for (let at = 0; at < BYTES;) {
       const [length, isHole] = [random.between(1, BYTES - at), random.chance(0.5)];
       const payload = isHole ? numbers(length) : content.subarray(at, at + length).fill(random.between(1, 255));
       chunks.push(chunk(1, isHole ? HOLE : DATA, false, long(at), payload));
@@ -115,7 +115,7 @@ describe('the parser of replies', () => {
       return yield* replies(pending, (yield* handshake(TARGET, () => undefined)).contextId);
     }
     function* bounded(): Parser<never> {
-      for (const inner = parser(); ; ) {
+      for (const inner = parser(); ;) {
         const { value } = inner.next();
         same(value.length <= 2 * 1024 ** 2, true, 'a buffer is small');
         yield value;
@@ -123,7 +123,7 @@ describe('the parser of replies', () => {
     }
     const feed = feeding(bounded());
     try {
-      for (let at = 0; at < stream.length; ) feed(stream.subarray(at, (at += random.between(1, 60))));
+      for (let at = 0; at < stream.length;) feed(stream.subarray(at, (at += random.between(1, 60))));
     } catch (error) {
       if (!(error instanceof Fault)) throw error;
     }

@@ -48,7 +48,7 @@ export class NbdClient {
   /** The ranges whose flags in the metadata context pass the test. Adjacent ones are joined. */
   async *ranges(isWanted: (flags: number) => boolean): AsyncGenerator<ByteRange> {
     let start: number | undefined;
-    for (let at = 0; at < this.bytes; ) {
+    for (let at = 0; at < this.bytes;) {
       const extents = await this.ask(COMMAND.blockStatus, at, Math.min(STATUS_WINDOW_BYTES, this.bytes - at), undefined);
       for (let index = 0; index < extents.length && at < this.bytes; index += 8) {
         const isIn = isWanted(extents.readUInt32BE(index + 4));

@@ -44,7 +44,7 @@ export function* handshake({ name, context }: NbdTarget, send: Send): Parser<Neg
 function* option(send: Send, code: number, parts: readonly Buffer[], wanted: number): Parser<Buffer[]> {
   const data = Buffer.concat(parts);
   send(Buffer.concat([Buffer.from('IHAVEOPT'), numbers(code, data.length), data]));
-  for (const replies: Buffer[] = []; replies.length < REPLIES_MAX; ) {
+  for (const replies: Buffer[] = []; replies.length < REPLIES_MAX;) {
     const header = yield* take(20);
     if (header.readBigUInt64BE(0) !== OPTION_REPLY_MAGIC || header.readUInt32BE(8) !== code) throw violation('not for the option');
     const type = header.readUInt32BE(12);

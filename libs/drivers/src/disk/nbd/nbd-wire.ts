@@ -18,7 +18,7 @@ export function feeding(parser: Parser<never>): (chunk: Buffer) => void {
   let wanted: Buffer = parser.next().value;
   let filled = 0;
   return (chunk) => {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const copied = chunk.copy(wanted, filled, at);
       at += copied;
       for (filled += copied; filled === wanted.length; filled = 0) wanted = parser.next().value;

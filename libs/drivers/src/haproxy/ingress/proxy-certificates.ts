@@ -111,7 +111,7 @@ export class ProxyCertificates {
       ...missing.map((entry) => async () => (await this.add(worker, entry)) && loaded.add(entry.file)),
       ...stale.map((file) => () => this.remove(worker, file).then(() => loaded.delete(file))),
     ];
-    for (const deadline = performance.now() + SLICE_MS; steps.length > 0 && performance.now() < deadline; ) await steps.shift()?.();
+    for (const deadline = performance.now() + SLICE_MS; steps.length > 0 && performance.now() < deadline;) await steps.shift()?.();
     await this.writeList(this.usable().filter(({ file }) => loaded.has(file)));
     this.loaded = loaded;
     if (steps.length === 0) this.due.clear();

@@ -16,7 +16,7 @@ export function untilReadable(stream: Readable): Promise<void> {
 /** The bytes that follow stay in the stream. @returns Undefined when the stream ends before. */
 export async function readExactly(stream: Readable, size: number): Promise<Buffer | undefined> {
   const parts: Buffer[] = [];
-  for (let missing = size; missing > 0; ) {
+  for (let missing = size; missing > 0;) {
     const chunk = stream.read(Math.min(missing, stream.readableLength) || undefined) as Buffer | null;
     if (chunk === null) {
       if (stream.destroyed || stream.readableEnded) return undefined;

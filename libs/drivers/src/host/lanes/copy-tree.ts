@@ -46,7 +46,7 @@ async function copyData(source: FileHandle, target: FileHandle, size: number): P
   const buffer = Buffer.allocUnsafe(CHUNK_BYTES);
   await target.truncate(size);
   for await (const { start, end } of dataRanges(source, size)) {
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const { bytesRead } = await source.read(buffer, 0, Math.min(CHUNK_BYTES, end - at), at);
       if (bytesRead === 0) return;
       at += (await target.write(buffer, 0, bytesRead, at)).bytesWritten;

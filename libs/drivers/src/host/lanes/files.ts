@@ -80,7 +80,7 @@ export function stat(path: string): Promise<Stats>;
 export function stat(path: string, options: { readonly bigint: true }): Promise<BigIntStats>;
 export async function stat(path: string, options?: { readonly bigint: true }): Promise<Stats | BigIntStats> {
   const answer = await ask({ kind: 'stat', path });
-  return answer === undefined ? fs.stat(path, options) : decodeStats(answer.output, options);
+  return answer === undefined ? fs.stat(path, { ...options, throwIfNoEntry: true }) : decodeStats(answer.output, options);
 }
 
 export function lstat(path: string): Promise<Stats>;

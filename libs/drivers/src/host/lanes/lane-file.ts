@@ -95,7 +95,7 @@ export class LaneFile implements FileHandle {
 
   async writeFile(data: string | Uint8Array, encoding?: BufferEncoding): Promise<void> {
     const bytes = typeof data === 'string' ? Buffer.from(data, encoding) : data;
-    for (let done = 0; done < bytes.length; ) done += (await this.write(bytes, done)).bytesWritten;
+    for (let done = 0; done < bytes.length;) done += (await this.write(bytes, done)).bytesWritten;
   }
 
   stat(): Promise<Stats>;

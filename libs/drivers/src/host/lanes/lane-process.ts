@@ -43,7 +43,11 @@ export class LaneProcess {
     const handle = pipe._handle;
     pipe._handle = null;
     pipe.destroy();
-    const onread = { buffer: received, callback: (size: number) => this.hear(size) };
+    const callback = (size: number): boolean => {
+      this.hear(size);
+      return true;
+    };
+    const onread = { buffer: received, callback };
     this.socket = new Socket({ handle, onread } as SocketConstructorOpts);
     this.socket.on('error', () => undefined);
     // The socket closes when the last thread has ended, so no call can take effect afterwards.
@@ -78,7 +82,7 @@ export class LaneProcess {
   }
 
   private hear(size: number): void {
-    for (let at = 0; at < size; ) {
+    for (let at = 0; at < size;) {
       const copied = received.copy(this.target, this.filled, at, size);
       at += copied;
       this.filled += copied;

@@ -64,7 +64,7 @@ export const decodeStatfs = (output: Buffer): StatsFs =>
 
 export function decodeEntries(output: Buffer, parentPath: string, encoding: BufferEncoding = 'utf8'): Dirent[] {
   const entries: Dirent[] = [];
-  for (let at = 0; at < output.length; ) {
+  for (let at = 0; at < output.length;) {
     const end = output.indexOf(0, at + 1);
     const name = output.toString(encoding, at + 1, end);
     entries.push(Object.assign(new FileType(output.readUInt8(at) << TYPE_SHIFT), { name, parentPath, path: parentPath }));

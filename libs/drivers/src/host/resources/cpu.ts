@@ -178,7 +178,7 @@ const DMI_PROCESSOR = 4;
 
 /** Vendor and model from the firmware's table, for architectures whose `/proc/cpuinfo` has neither. */
 export function processorOfDmi(table: Buffer): { readonly vendor: string; readonly model: string } | undefined {
-  for (let at = 0; at + 4 <= table.length; ) {
+  for (let at = 0; at + 4 <= table.length;) {
     const [type = 0, length = 0] = [table[at], table[at + 1]];
     // A structure is followed by its texts, each ending in NUL, and one more NUL.
     const end = table.indexOf('\0\0', at + length, 'latin1');

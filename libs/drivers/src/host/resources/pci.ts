@@ -52,7 +52,7 @@ const TAG_READ_WRITE = 0x91;
 export function parseVpd(data: Buffer): ResourcesPciVpd {
   let name = '';
   const entries: Record<string, string> = {};
-  for (let at = 0; at < data.length; ) {
+  for (let at = 0; at < data.length;) {
     const tag = data[at] ?? 0;
     const isLarge = (tag & 0x80) !== 0;
     if (isLarge && at + 3 > data.length) break;
@@ -68,7 +68,7 @@ export function parseVpd(data: Buffer): ResourcesPciVpd {
 
 function vpdKeywords(body: Buffer): Record<string, string> {
   const found: Record<string, string> = {};
-  for (let at = 0; at + 3 <= body.length; ) {
+  for (let at = 0; at + 3 <= body.length;) {
     const keyword = vpdText(body.subarray(at, at + 2));
     const length = body[at + 2] ?? 0;
     const value = vpdText(body.subarray(at + 3, at + 3 + length));

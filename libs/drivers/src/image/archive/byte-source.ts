@@ -38,7 +38,7 @@ export class ByteSource {
 
   /** Passes over `length` bytes. @returns false when the stream ends before */
   async skip(length: number): Promise<boolean> {
-    for (let left = length; left > 0; ) {
+    for (let left = length; left > 0;) {
       const { length: passed } = await this.readSome(left);
       if (passed === 0) return false;
       left -= passed;

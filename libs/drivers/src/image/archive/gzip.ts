@@ -74,7 +74,7 @@ async function* blocks(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let parts: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of source) {
-    for (let rest = chunk; rest.length > 0; ) {
+    for (let rest = chunk; rest.length > 0;) {
       const part = rest.subarray(0, BLOCK_BYTES - bytes);
       parts.push(part);
       bytes += part.length;

@@ -19,7 +19,7 @@ export interface Block {
  */
 export async function* blocksOf(source: ByteSource, start = 0, bytes = Infinity): AsyncGenerator<Block> {
   const buffer = Buffer.allocUnsafe(Math.min(SPARSE_BLOCK_BYTES, bytes));
-  for (let at = start; at < start + bytes; ) {
+  for (let at = start; at < start + bytes;) {
     const data = await source.readInto(buffer.subarray(0, Math.min(buffer.length, start + bytes - at)));
     if (data.length === 0) return;
     yield { at, data };
@@ -43,7 +43,7 @@ export async function writeSparse(
     for await (const { at, data } of blocks) {
       const stored = isZeros(data) ? 0 : data.length;
       onBlock?.(stored);
-      for (let done = 0; done < stored; ) done += (await file.write(data, done, stored - done, at + done)).bytesWritten;
+      for (let done = 0; done < stored;) done += (await file.write(data, done, stored - done, at + done)).bytesWritten;
       size = Math.max(size, at + data.length);
     }
     await file.truncate(size);

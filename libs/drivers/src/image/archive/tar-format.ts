@@ -131,7 +131,7 @@ export function parseHeader(block: Buffer): RawHeader {
 export function parsePax(data: Buffer): { readonly records: PaxRecords; readonly holes: SparsePair[] } {
   const records: PaxRecords = new Map();
   const holes: SparsePair[] = [];
-  for (let at = 0; at < data.length && data[at] !== 0; ) {
+  for (let at = 0; at < data.length && data[at] !== 0;) {
     const space = data.indexOf(0x20, at);
     const digits = space < 0 ? '' : data.toString('latin1', at, space);
     const length = Number(digits);

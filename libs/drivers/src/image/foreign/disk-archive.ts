@@ -86,7 +86,7 @@ export async function* contentOf(reader: TarReader, { sparse }: TarEntry): Async
 /** pax 1.0 has the map in front of the data: the number of ranges, then the offset and the length of each, a number in each line. */
 async function leadingRanges(source: ByteSource): Promise<SparsePair[]> {
   const numbers: number[] = [];
-  for (let rest = ''; numbers.length < 1 + 2 * (numbers[0] ?? 0); ) {
+  for (let rest = ''; numbers.length < 1 + 2 * (numbers[0] ?? 0);) {
     const block = await source.read(BLOCK_BYTES);
     if (block.length < BLOCK_BYTES || rest.length > BLOCK_BYTES || (numbers[0] ?? 0) > RANGES_MAX) throw corrupt('sparse map');
     const lines = (rest + block.toString('latin1')).split('\n');

@@ -38,7 +38,7 @@ export async function checkLinkedVmdk(name: string, files: DescribedFiles, stagi
   await chmod(folder, 0o750);
   const layers: string[] = [];
   let bytes = 0;
-  for (let next: { file: string; id?: number } | undefined = { file: name }; next !== undefined; ) {
+  for (let next: { file: string; id?: number } | undefined = { file: name }; next !== undefined;) {
     if (layers.length === LAYERS_MAX) throw invalid(`it has more than ${LAYERS_MAX} snapshots. Consolidate them in VMware`);
     const file: string = next.file;
     const { id, parent, extents } = await descriptorOf(file, files, signal);

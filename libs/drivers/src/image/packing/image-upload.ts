@@ -223,7 +223,7 @@ async function writeWhole(file: FileHandle, batch: readonly Buffer[], position: 
   const { bytesWritten } = await file.writev(batch, position);
   if (bytesWritten === bytes) return;
   const whole = Buffer.concat(batch);
-  for (let done = bytesWritten; done < bytes; ) done += (await file.write(whole, done, bytes - done, position + done)).bytesWritten;
+  for (let done = bytesWritten; done < bytes;) done += (await file.write(whole, done, bytes - done, position + done)).bytesWritten;
 }
 
 /** The iterator that leaves the stream as it is when the reader stops early. */

@@ -77,7 +77,7 @@ async function extractVma(targets: ReadonlyMap<string, number>): Promise<void> {
     for (const { device, at, data } of pieces) {
       const target = targets.get(device);
       if (target === undefined) continue;
-      for (let done = 0; done < data.length; ) done += writeSync(target, data, done, data.length - done, at + done);
+      for (let done = 0; done < data.length;) done += writeSync(target, data, done, data.length - done, at + done);
       written += data.length;
     }
     if (written > 0) await say({ written });

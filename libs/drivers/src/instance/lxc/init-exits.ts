@@ -37,7 +37,7 @@ export class InitExits {
     // Also for writing, so that it does not end with each monitor.
     const fifo = new Socket({ fd: openSync(this.path, constants.O_RDWR | constants.O_NONBLOCK), writable: false });
     this.fifo = fifo.unref().on('readable', () => {
-      for (let message: Buffer | null; (message = fifo.read(MESSAGE.bytes) as Buffer | null) !== null; ) this.hear(message);
+      for (let message: Buffer | null; (message = fifo.read(MESSAGE.bytes) as Buffer | null) !== null;) this.hear(message);
     });
   }
 

@@ -1,4 +1,4 @@
-import { Duplex } from 'node:stream';
+import { joinedStreams } from '../../host/joined-streams.js';
 import { startControlled, SESSION } from '../../host/programs/process.js';
 import type { ConsoleSession } from '../sessions.js';
 import type { LxcPaths } from './lxc-start.js';
@@ -14,7 +14,7 @@ export async function attachConsole(
   });
   child.stderr.resume();
   child.control.resume();
-  const stream = Duplex.from({ readable: child.stdout, writable: child.stdin });
+  const stream = joinedStreams(child.stdout, child.stdin);
   stream.on('error', () => undefined);
   return {
     stream,

@@ -49,7 +49,7 @@ export async function killInit(sidecarPath: string, container: RunningContainer)
 
 /** The guest may have frozen cgroups of its own, and can freeze more until its last process is killed. */
 async function reapFrozen(sidecarPath: string, { record, ended }: RunningContainer, freezer: string): Promise<void> {
-  for (const deadline = Date.now() + KILL_WAIT_MS; Date.now() < deadline && isRunning(record.init); ) {
+  for (const deadline = Date.now() + KILL_WAIT_MS; Date.now() < deadline && isRunning(record.init);) {
     await Promise.race([ended, pause(REAP_PAUSE_MS)]);
     if (isRunning(record.init)) await runOk([sidecarPath, 'reap', freezer]);
   }

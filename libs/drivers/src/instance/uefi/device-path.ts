@@ -86,7 +86,7 @@ export const devicePaths: Codec<string[][]> = {
   decode(bytes) {
     const paths: string[][] = [];
     const [instances, nodes]: [string[], string[]] = [[], []];
-    for (let rest = bytes; rest.length > 0; ) {
+    for (let rest = bytes; rest.length > 0;) {
       const length = rest.readUInt16LE(TYPE_BYTES);
       if (length < HEADER_BYTES) throw invalid('Invalid length of a device path node');
       const node = Buffer.concat([rest.subarray(0, TYPE_BYTES), rest.subarray(HEADER_BYTES, length)]);

@@ -62,7 +62,7 @@ function encodeList({ type, header = '', entries }: SignatureList): Buffer {
 export const signatureLists: Codec<SignatureList[]> = {
   decode(bytes) {
     const lists: SignatureList[] = [];
-    for (let rest = bytes; rest.length > 0; ) {
+    for (let rest = bytes; rest.length > 0;) {
       const length = rest.readUInt32LE(LIST.length);
       if (length < LIST.size) throw invalid('Invalid size of a signature list');
       lists.push(decodeList(rest.subarray(0, length)));

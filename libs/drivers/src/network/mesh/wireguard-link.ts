@@ -105,7 +105,7 @@ export async function removeWireguard(name: string): Promise<void> {
   await programs.get(name)?.release();
   if (isPresent(name)) await ipDelete([`link del dev ${name}`]);
   // A process that is still ending would delete the socket of its successor. One that was killed has left its own.
-  for (const deadline = performance.now() + STOP_MS; existsSync(socketOf(name)) && performance.now() < deadline; ) await delay(POLL_MS);
+  for (const deadline = performance.now() + STOP_MS; existsSync(socketOf(name)) && performance.now() < deadline;) await delay(POLL_MS);
   await rm(socketOf(name), { force: true });
 }
 

@@ -191,7 +191,7 @@ export class Northbound {
    * OVN, catch up with the database, plan, and write only if that revision still holds. A plan can then never undo a newer one.
    */
   private async untilCurrent(network: number, plan: Plan, operationsOf: Operations): Promise<void> {
-    for (const end = performance.now() + CONTENDED_MS; performance.now() < end; ) {
+    for (const end = performance.now() + CONTENDED_MS; performance.now() < end;) {
       await this.use();
       const { revision } = this.rowsOf(network);
       await plan.prepare();

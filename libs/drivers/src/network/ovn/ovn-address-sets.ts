@@ -27,7 +27,7 @@ export function networksOf(entry: string): string[] {
 function cover({ family, value: first }: IpAddress, last: bigint): string[] {
   const bits = family === 4 ? 32 : 128;
   const networks: string[] = [];
-  for (let value = first; value <= last; ) {
+  for (let value = first; value <= last;) {
     const aligned = value === 0n ? bits : log2(value & -value);
     const hostBits = Math.min(aligned, log2(last - value + 1n));
     networks.push(formatCidr({ address: { family, value }, prefix: bits - hostBits }));

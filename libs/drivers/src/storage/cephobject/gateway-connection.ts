@@ -85,7 +85,7 @@ export class GatewayConnection {
   private async send(request: GatewayRequest): Promise<http.IncomingMessage> {
     const { method, path, query = {}, body = Buffer.alloc(0) } = request;
     const { endpoint, agent, signal } = this;
-    const hash = Buffer.from(await webcrypto.subtle.digest('SHA-256', body)).toString('hex');
+    const hash = Buffer.from(await webcrypto.subtle.digest('SHA-256', body as Buffer<ArrayBuffer>)).toString('hex');
     const whole = `${decodeURIComponent(endpoint.pathname).replace(/\/+$/, '')}/${path}`;
     const signed = signedRequest({ method, host: endpoint.host, path: whole, query, headers: request.headers, hash }, this.signer);
     const headers = { ...signed.headers, 'content-length': body.length };

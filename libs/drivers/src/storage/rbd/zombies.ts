@@ -112,7 +112,7 @@ export class Zombies {
   }
 
   async emptied(): Promise<void> {
-    for (let queue; queue !== this.queue; ) await (queue = this.queue);
+    for (let queue; queue !== this.queue;) await (queue = this.queue);
   }
 
   /** A command that waits for a silent Ceph is not awaited. The next start collects its image again. */

@@ -109,7 +109,7 @@ async function checksums(disk: DiskView, signal: AbortSignal): Promise<Buffer> {
 /** Splits ranges at the borders of cells, and cuts them at the end of the disk. */
 async function* inCells(ranges: AsyncIterable<ByteRange> | Iterable<ByteRange>, bytes: number): AsyncGenerator<ByteRange> {
   for await (const range of ranges) {
-    for (let { start } = range; start < Math.min(range.end, bytes); ) {
+    for (let { start } = range; start < Math.min(range.end, bytes);) {
       const end = Math.min(range.end, bytes, (Math.floor(start / CELL_BYTES) + 1) * CELL_BYTES);
       yield { start, end };
       start = end;

@@ -90,7 +90,7 @@ async function deviceNamed(name: string): Promise<string | undefined> {
 }
 
 async function until<T>(what: string, find: () => Promise<T | undefined>): Promise<T> {
-  for (const end = performance.now() + DEVICE_MS; ; ) {
+  for (const end = performance.now() + DEVICE_MS; ;) {
     const found = await find();
     if (found !== undefined) return found;
     if (performance.now() > end) throw new Fault('internal', `Waited too long for ${what}`);

@@ -7,8 +7,7 @@ import { messageOf } from '../../../text/format.js';
 import { instanceUrl, isRunning } from '../power.js';
 
 export type SessionState =
-  | { readonly phase: 'connecting' | 'connected' | 'reconnecting' }
-  | { readonly phase: 'ended'; readonly error?: unknown };
+  { readonly phase: 'connecting' | 'connected' | 'reconnecting' } | { readonly phase: 'ended'; readonly error?: unknown };
 
 /** Runs a session until it ends. It calls `onConnected`, and stops when `signal` aborts. */
 export type Connect = (context: {

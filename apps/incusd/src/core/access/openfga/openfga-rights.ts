@@ -71,7 +71,7 @@ export class OpenFgaRights {
   async learn(username: string, request: Pick<IncomingMessage, 'method' | 'url'>): Promise<void> {
     await this.renew(username);
     // A renewal may replace the authorizer while it loads.
-    for (let loaded: OpenFgaAuthorizer | undefined; ; ) {
+    for (let loaded: OpenFgaAuthorizer | undefined; ;) {
       const authorizer = this.known.get(username)?.authorizer;
       if (authorizer === undefined || authorizer === loaded) return;
       await authorizer.load(questionsFor(request, authorizer.roles));

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { Duplex } from 'node:stream';
+import { joinedStreams } from '@incus/drivers/host/joined-streams.js';
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
@@ -167,7 +167,7 @@ const connectionsOf =
   (peer: MigrationLink): LiveConnect =>
   async (name) => {
     if (name === MEMORY) return liveStream(await peer.state());
-    const disk = Duplex.from({ readable: peer.fs.input(), writable: peer.fs.output() });
+    const disk = joinedStreams(peer.fs.input(), peer.fs.output());
     // Its users see it close.
     return disk.on('error', () => disk.destroy());
   };

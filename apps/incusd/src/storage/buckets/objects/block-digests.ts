@@ -23,7 +23,7 @@ export class BlockDigests {
   }
 
   update(chunk: Buffer): void {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const piece = chunk.subarray(at, at + this.bytes - this.filled);
       this.hash.update(piece);
       at += piece.length;

@@ -104,7 +104,7 @@ export class ObjectStaging {
         received += chunk.length;
         if (received > bytes) break;
         for (const digest of digests) digest.update(chunk);
-        for (let at = 0; at < chunk.length; ) {
+        for (let at = 0; at < chunk.length;) {
           const copied = chunk.copy(buffer, filled, at);
           [at, filled] = [at + copied, (filled + copied) % buffer.length];
           if (filled === 0) await handle.writeFile(buffer);

@@ -38,7 +38,7 @@ async function textOf(key: string): Promise<string | undefined> {
 
 async function listed(prefix = '', delimiter = '', count = 1000): Promise<string[]> {
   const all: string[] = [];
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const page = await listObjects(store, { prefix, delimiter, after, count }, signal);
     all.push(...[...page.objects.map(({ key }) => key), ...page.prefixes].sort(byBytes));
     after = page.next;

@@ -50,7 +50,7 @@ export function recycle({ buffer }: Buffer): void {
 }
 
 export async function* piecesOf(handle: FileHandle, start: number, bytes: number, signal: AbortSignal): AsyncGenerator<Buffer> {
-  for (let done = 0; done < bytes; ) {
+  for (let done = 0; done < bytes;) {
     signal.throwIfAborted();
     const buffer = (bytes - done >= READ_BYTES ? spareBuffers.pop() : undefined) ?? Buffer.allocUnsafe(Math.min(READ_BYTES, bytes - done));
     const { bytesRead } = await handle.read(buffer, 0, buffer.length, start + done);

@@ -69,7 +69,7 @@ function changed(batch: Batch, { name, exists }: Change): Batch {
  * @param from Smaller names are left out.
  */
 export async function* sortedNames(directory: string, from: string, batchNames = BATCH_NAMES, isUncached = false): AsyncGenerator<string> {
-  for (let next = from; ; ) {
+  for (let next = from; ;) {
     const { names, last } = await batchOf(directory, next, batchNames, isUncached);
     for (const name of names) if (name >= next) yield name;
     if (last === undefined) return;

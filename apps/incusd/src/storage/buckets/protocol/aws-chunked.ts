@@ -64,7 +64,7 @@ export async function* decodeChunks(
     if (bytes > 0 && count > FREE_CHUNKS + total / AVERAGE_BYTES_MIN)
       throw new S3Error('InvalidChunkSizeError', 'The chunks of the body are too small. Send at least 8 KiB in each');
     const hash = createHash('sha256');
-    for (let left = bytes; left > 0; ) {
+    for (let left = bytes; left > 0;) {
       const piece = await reader.some(left);
       if (piece.length === 0) throw incomplete();
       if (verify !== undefined) hash.update(piece);

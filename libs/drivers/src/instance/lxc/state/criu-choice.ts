@@ -6,8 +6,7 @@ import { findProgram } from '../../../host/programs/find-program.js';
 
 /** Exactly one field is set. */
 export type ChosenCriu =
-  | { readonly path: string; readonly obstacle?: undefined }
-  | { readonly path?: undefined; readonly obstacle: string };
+  { readonly path: string; readonly obstacle?: undefined } | { readonly path?: undefined; readonly obstacle: string };
 
 /** A trial can also fail because the host is busy. */
 const FAILURE_KEPT_MS = 60_000;

@@ -23,7 +23,7 @@ const damaged = (): Fault => new Fault('internal', 'An image that CRIU has writt
 /** @throws Fault */
 export function messagesIn(image: Buffer): Span[] {
   const messages: Span[] = [];
-  for (let at = HEADER_BYTES; at < image.length; ) {
+  for (let at = HEADER_BYTES; at < image.length;) {
     const start = at + LENGTH_BYTES;
     if (start > image.length) throw damaged();
     at = start + image.readUInt32LE(at);

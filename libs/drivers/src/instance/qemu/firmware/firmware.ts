@@ -24,8 +24,7 @@ import { IMPORTED_UEFI_STORE } from '../../../image/foreign/imported-guest.js';
 
 /** What a VM runs before its disk. `nvram` keeps the settings of UEFI. */
 export type Firmware =
-  | { readonly kind: 'uefi'; readonly code: string; readonly nvram: string }
-  | { readonly kind: 'bios'; readonly code: string };
+  { readonly kind: 'uefi'; readonly code: string; readonly nvram: string } | { readonly kind: 'bios'; readonly code: string };
 
 type Spec = Pick<VmSpec, 'architecture' | 'config' | 'volumePath'>;
 

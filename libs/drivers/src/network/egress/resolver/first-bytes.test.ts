@@ -19,7 +19,7 @@ test('a ClientHello has its name however it is split into records, and only when
   const message = (await helloFor('Git.Example.test')).subarray(5);
   for (let round = 0; round < 500; round++) {
     const records: Buffer[] = [];
-    for (let at = 0; at < message.length; ) {
+    for (let at = 0; at < message.length;) {
       const part = message.subarray(at, at + 1 + random.below(100));
       records.push(Buffer.from([22, 3, 1]), shorts(part.length), part);
       at += part.length;

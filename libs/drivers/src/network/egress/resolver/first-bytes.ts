@@ -52,7 +52,7 @@ function readClientHello(bytes: Buffer): Opening | undefined {
   const parts: Buffer[] = [];
   let size = 0;
   let wanted: number | undefined;
-  for (let at = 0; at + TLS.recordHeadBytes <= bytes.length; ) {
+  for (let at = 0; at + TLS.recordHeadBytes <= bytes.length;) {
     const length = bytes.readUInt16BE(at + 3);
     if (bytes[at] !== TLS.handshake || length === 0 || parts.length === PARTS_MAX) return UNNAMED;
     at += TLS.recordHeadBytes + length;

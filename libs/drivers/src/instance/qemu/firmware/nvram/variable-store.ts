@@ -89,7 +89,7 @@ function renderRecord(variable: UefiVariable): Buffer {
 export function readVariables(flash: Buffer): UefiVariable[] {
   const variables = new Map<string, UefiVariable>();
   const complete = new Set<string>();
-  for (let rest = variableArea(flash); rest.length >= VARIABLE.size && rest.readUInt16LE() === START_MARK; ) {
+  for (let rest = variableArea(flash); rest.length >= VARIABLE.size && rest.readUInt16LE() === START_MARK;) {
     const record = rest.subarray(0, recordLength(rest));
     rest = rest.subarray(aligned(record.length));
     const state = record[VARIABLE.state];
