@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { isIP } from 'node:net';
 import { Inject, Injectable } from '@nestjs/common';
-import type { PublicKeyCredentialCreationOptionsJSON, PublicKeyCredentialRequestOptionsJSON } from '@simplewebauthn/server';
+import type * as WebAuthn from '@simplewebauthn/server';
 import { Fault, invalid, messageOf, notFound } from '@incus/base/fault.js';
 import { withoutBrackets } from '@incus/base/host-port.js';
 import type { AuthPasskey, AuthPasskeysPost } from '@incus/api/access/auth-login.js';
@@ -30,6 +30,12 @@ import { auditAs, AuthLoginsService, loginFailed, type NewLogin } from './logins
 import { readAnswer } from './passkey-answer.js';
 import type { Visitor } from './visitor.js';
 import { loadWebAuthn } from './webauthn-loader.js';
+
+// The server asks for no extension with binary input, which the library's types allow and JSON cannot hold.
+type PublicKeyCredentialRequestOptionsJSON = Omit<WebAuthn.PublicKeyCredentialRequestOptionsJSON, 'extensions'>;
+type PublicKeyCredentialCreationOptionsJSON = Omit<WebAuthn.PublicKeyCredentialCreationOptionsJSON, 'extensions'> & {
+  extensions?: { credProps?: boolean };
+};
 
 const LOGIN = 'login';
 const registrationOf = (holder: Holder): string => `a passkey of ${idOf(holder)}`;
