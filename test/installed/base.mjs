@@ -20,7 +20,8 @@ if (!(release in RELEASES)) throw new Error(`base.mjs: there are ${Object.keys(R
 const INCUS_DEPENDENCIES = ['lxcfs', 'runit-helper', 'libsqlite3-0', 'libuv1'];
 /** `dnsmasq` is the host's own service: the tests run it beside ours. */
 const packages = [...DAEMON_DEPENDENCIES.map((wanted) => wanted.replace(/ .*/, '')), 'logrotate', 'dnsmasq', ...INCUS_DEPENDENCIES];
-packages.push('haproxy', ...process.argv.slice(3));
+// The released packages have this host's Node, whose own builds need `libatomic1`.
+packages.push('haproxy', 'libatomic1', ...process.argv.slice(3));
 const recipe = createHash('sha256').update(packages.join()).digest('hex').slice(0, 8);
 const base = join(cache, `installed-${release}-r${RECIPE}-${recipe}`);
 

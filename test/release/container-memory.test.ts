@@ -1,4 +1,4 @@
-/** Containers that keep their memory, on one server. `test/confinement/resumed.test.ts` checks their confinement. */
+/** Containers that keep their memory, on one server. `test/release/confinement-resumed.test.ts` checks their confinement. */
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -169,7 +169,7 @@ export const SUITES = [
     needsRoot: false,
     environment: { INCUS_STOCK_DAEMON_70: '' },
   },
-  slow('confinement/resumed', ['test/confinement/resumed.'], [...INSTANCES, 'test/confinement/'], 'CRIU'),
+  slow('confinement/resumed', release('confinement-resumed.'), [...INSTANCES, 'test/confinement/'], 'CRIU'),
   onHost('confinement', ['test/confinement/']),
   // Its clients keep the cores busy, and they time out if other tests starve the daemons.
   { ...onHost('system/upgrade', system('cluster-upgrade-previous.'), 'previous release'), cores: 'all' },

@@ -1,27 +1,24 @@
-import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
-import type { Duplex } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { Fault, invalid } from '@incus/base/fault.js';
+import { clock } from '../clock.js';
 
 const BODY_BYTES_MAX = 4096;
 const BODY_MS = 10_000;
 
-/**
- * Reads the body of a request for an upgrade, which Node leaves in the connection. Bytes after the body stay there.
- * @param head The bytes that arrived together with the headers.
- * @throws Fault `invalid`, `too-large`
- */
-export async function readUpgradeBody({ headers }: IncomingMessage, socket: Duplex, head: Buffer): Promise<Buffer> {
+/** Reads the body of a request for an upgrade. The connection stays open after a failure. @throws Fault `invalid`, `too-large` */
+export async function readUpgradeBody(request: IncomingMessage): Promise<Buffer> {
+  const { headers } = request;
   if (headers['transfer-encoding'] !== undefined) throw invalid('A request for an upgrade needs a Content-Length');
-  const length = Number(headers['content-length'] ?? 0);
-  if (length > BODY_BYTES_MAX) throw new Fault('too-large', `The request body is larger than ${BODY_BYTES_MAX} bytes`);
-  const signal = AbortSignal.timeout(BODY_MS);
-  let received = head;
-  while (received.length < length) {
-    const chunk = socket.read() as Buffer | null;
-    if (chunk !== null) received = Buffer.concat([received, chunk]);
-    else await once(socket, 'readable', { signal }).catch(() => Promise.reject(invalid('The request body is incomplete')));
+  if (Number(headers['content-length'] ?? 0) > BODY_BYTES_MAX)
+    throw new Fault('too-large', `The request body is larger than ${BODY_BYTES_MAX} bytes`);
+  const { promise: late, reject } = Promise.withResolvers<never>();
+  const timer = clock.after(BODY_MS, reject);
+  try {
+    return await Promise.race([buffer(request), late]);
+  } catch {
+    throw invalid('The request body is incomplete');
+  } finally {
+    clearTimeout(timer);
   }
-  if (received.length > length) socket.unshift(received.subarray(length));
-  return received.subarray(0, length);
 }

@@ -92,6 +92,8 @@ export class Upgrades {
     socket.on('error', () => socket.destroy());
     // Copying both ways listens often for its end: over TLS more than the ten times that Node warns of as a leak.
     socket.setMaxListeners(20);
+    // While a body is on its way, Node hands out a stream in place of the socket. That stream must decide when the connection ends.
+    if (socket !== request.socket) request.socket.allowHalfOpen = true;
     acceptLxdHeaders(request);
     const found = this.find(request);
     if (found === undefined) return withoutUpgrade(request, socket, otherwise);
@@ -102,7 +104,7 @@ export class Upgrades {
       this.options.strangers?.admit(request.socket);
       if (await this.passOn(request, socket, head, found.method)) return;
       await this.handle(request, found, {
-        readJson: async () => requireBody(parseJson(await readUpgradeBody(request, socket, head))),
+        readJson: async () => requireBody(parseJson(await readUpgradeBody(request))),
         accept: (headers = {}) => {
           accepted = true;
           const add = (lines: string[]): void => void lines.push(...Object.entries(headers).map(([name, value]) => `${name}: ${value}`));
@@ -113,11 +115,11 @@ export class Upgrades {
             this.sockets.off('headers', add); // the answer has been written, or the handshake refused
           }
         },
-        unread: head.length === 0 ? socket : undefined,
+        unread: head.length === 0 && socket === request.socket ? socket : undefined,
         acceptRaw: (name) => {
           accepted = true;
           socket.write(`HTTP/1.1 101 Switching Protocols\r\nUpgrade: ${name}\r\nConnection: Upgrade\r\n\r\n`);
-          if (found.method === 'GET' && head.length > 0) socket.unshift(head);
+          if (head.length > 0) socket.unshift(head);
           return socket;
         },
       });
@@ -153,7 +155,8 @@ export class Upgrades {
     const path = pathOf(request);
     if (!isTrusted(caller) && !path.startsWith('/1.0/operations/')) throw new Fault('forbidden', 'not authorized');
     refuseForeignSockets(request.headers, caller, config);
-    const first = method === 'POST' ? { body: await readUpgradeBody(request, socket, head) } : { head };
+    const first = method === 'POST' ? { body: await readUpgradeBody(request) } : { head };
+    if (method === 'POST' && head.length > 0) socket.unshift(head);
     await router.forwardUpgrade(request, socket, first, node, caller);
     return true;
   }

@@ -175,11 +175,11 @@ export class GuestApiListener {
     socket.on('error', () => socket.destroy());
     const isSocket = (request.headers.upgrade ?? '').toLowerCase() === 'websocket' && pathOf(request) === '/1.0/events';
     if (!isSocket) return withoutUpgrade(request, socket, (plain, response) => void this.serve(plain, response));
-    this.sender(socket)
+    this.sender(request.socket)
       .then((instance) => {
         if (!hasGuestApi(instance.expandedConfig)) throw notAuthorized();
         this.sockets.handleUpgrade(request, socket, head, (client) => {
-          (socket as Socket).setTimeout(0);
+          request.socket.setTimeout(0);
           const stopPinging = keepAlive(client);
           const stop = this.events.listen(instance.id, {
             types: typesOf(request),

@@ -11,7 +11,6 @@ import type { Store } from '@incus/db/store/store.js';
 import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import { canKeepState, type StateKeeping } from '@incus/drivers/instance/capabilities/state-keeping.js';
-import { SEAL } from '@incus/drivers/instance/lxc/state/state-directory.js';
 import { isPresent } from '@incus/drivers/host/files/if-present.js';
 import { rm } from '@incus/drivers/host/lanes/files.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
@@ -26,7 +25,6 @@ import { SpecBuilder } from '../spec/spec-builder.js';
 
 /** In the instance's volume, as in Incus. That of a container is a directory. */
 const fileOf = ({ volumePath }: InstanceSpec): string => join(volumePath, 'state');
-const isComplete = (spec: InstanceSpec): Promise<boolean> => isPresent(spec.type === 'container' ? join(fileOf(spec), SEAL) : fileOf(spec));
 const removeState = (spec: InstanceSpec): Promise<void> => rm(fileOf(spec), { recursive: true, force: true });
 
 /** Spares most containers a look into their volume. */
@@ -108,14 +106,14 @@ export class SavedMemory {
       isRecorded = true;
     };
     await driver.saveState(spec, fileOf(spec), signal, record).catch(async (error: unknown) => {
-      if (isRecorded && !(await isComplete(spec))) await this.record(instance, false);
+      if (isRecorded && !(await this.isComplete(spec))) await this.record(instance, false);
       throw error;
     });
   }
 
   /** Checks the file too: a transaction that timed out may have been committed after the file was removed. */
   async has(instance: InstanceRecord): Promise<boolean> {
-    return instance.stateful && (await isComplete(this.specs.known(instance)));
+    return instance.stateful && (await this.isComplete(this.specs.known(instance)));
   }
 
   async start(instance: InstanceRecord, spec: InstanceSpec, signal: AbortSignal): Promise<InstanceHandle> {
@@ -128,7 +126,7 @@ export class SavedMemory {
       return await driver.startFromState(complete, fileOf(spec), signal);
     } catch (error) {
       // Without the file the instance has run, and may have changed its disks.
-      if (await isComplete(spec)) await this.record(instance, true);
+      if (await this.isComplete(spec)) await this.record(instance, true);
       throw error;
     }
   }
@@ -154,6 +152,11 @@ export class SavedMemory {
     if (!canKeepState(this.runtime.driver(instance.type)) || !mayHaveState(instance)) return;
     if (instance.stateful) await this.record(instance, false);
     await removeState(spec);
+  }
+
+  private isComplete(spec: InstanceSpec): Promise<boolean> {
+    const driver = this.runtime.driver(spec.type);
+    return (canKeepState(driver) ? driver.hasState?.(fileOf(spec)) : undefined) ?? isPresent(fileOf(spec));
   }
 
   private async withFacts({ expandedDevices: devices }: InstanceRecord, spec: InstanceSpec): Promise<InstanceSpec> {

@@ -13,6 +13,8 @@ export interface StateKeeping {
    * its disks, and always resumes. On failure the file is removed.
    */
   copyState(spec: InstanceSpec, path: string, signal: AbortSignal, meanwhile: () => Promise<void>): Promise<void>;
+  /** For a driver whose state can be there and yet be void. Default: the file exists. */
+  hasState?(path: string): Promise<boolean>;
   /** As `start`, with the memory from the file. Removes the file before the instance can change its disks. */
   startFromState(spec: InstanceSpec, path: string, signal: AbortSignal): Promise<InstanceHandle>;
 }

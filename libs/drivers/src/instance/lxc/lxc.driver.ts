@@ -94,6 +94,7 @@ import type { StateKeeping } from '../capabilities/state-keeping.js';
 import type { IdRange } from '../spec/id-range.js';
 import { type ContainerRestore, wasRestoring } from './state/container-restore.js';
 import { ContainerStates } from './state/container-states.js';
+import { isSealed } from './state/state-directory.js';
 import { recordStartTerms } from './state/state-terms.js';
 
 /** A dump cannot be interrupted, so a cancel takes effect at its end. */
@@ -212,6 +213,10 @@ export class LxcDriver
 
   copyState(spec: ContainerSpec, path: string, signal: AbortSignal, meanwhile: () => Promise<void>): Promise<void> {
     return this.states.save(spec, path, { leavesRunning: true, whileHeld: unlessAborted(signal, meanwhile) });
+  }
+
+  hasState(path: string): Promise<boolean> {
+    return isSealed(path);
   }
 
   async hostStateObstacle(idmap: readonly IdRange[]): Promise<string | undefined> {

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { invalid } from '@incus/base/fault.js';
 import { STORED_FORMATS } from '@incus/base/stored-formats.js';
-import { ifPresent } from '../../../host/files/if-present.js';
+import { ifPresent, isPresent } from '../../../host/files/if-present.js';
 import { lstat, readdir, readFile, writeFile } from '../../../host/lanes/files.js';
 import { change, runStep } from '../../../host/lanes/steps.js';
 import { createReadStream } from '../../../host/lanes/streams.js';
@@ -15,7 +15,7 @@ import type { Terms } from './state-terms.js';
 
 export const STATE_VERSION = STORED_FORMATS['container-state'];
 /** criu-step.c knows this name too. */
-export const SEAL = 'seal';
+const SEAL = 'seal';
 const [MANIFEST, IMAGES] = ['manifest.json', 'images'];
 /** Only the guest's own memory, which it could write anyway. Reading it would lengthen the pause of a move. */
 const PAGES = /^images\/pages-\d+\.img$/;
@@ -35,6 +35,9 @@ export interface Manifest {
 }
 
 const foreign = (): Error => invalid('The saved state is damaged, or this server has not made it. Start the container with --stateless');
+
+/** A dump removes the seal before its container runs on. */
+export const isSealed = (path: string): Promise<boolean> => isPresent(join(path, SEAL));
 
 export class StateDirectory {
   /** CRIU's files. */

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import type { Duplex } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { setImmediate as turn } from 'node:timers/promises';
 import { type WebSocket, WebSocketServer } from 'ws';
 import type { AgentIdentity } from './agent-identity.js';
@@ -98,7 +99,7 @@ export class FakeAgent {
       socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: sftp\r\n\r\nhello');
       return void socket.pipe(socket);
     }
-    if (request.url === '/1.0/port-forward') return this.forward(socket, head);
+    if (request.url === '/1.0/port-forward') return void buffer(request).then((body) => this.forward(socket, body));
     const [, id = '', name = ''] = /^\/1\.0\/operations\/([^/]+)\/websocket\?secret=(.+)$/.exec(request.url ?? '') ?? [];
     const operation = this.operations.get(id);
     if (operation === undefined) return void socket.end('HTTP/1.1 500 Internal Server Error\r\n\r\n');
@@ -110,7 +111,6 @@ export class FakeAgent {
 
   /** Port 7 is an echo that first repeats the request. All other ports are closed. */
   private forward(socket: Duplex, body: Buffer): void {
-    if (body.length === 0) return void socket.once('data', (chunk: Buffer) => this.forward(socket, chunk));
     const refuse = (status: number, error: string): void =>
       void socket.end(`HTTP/1.1 ${status} Error\r\nConnection: close\r\n\r\n${JSON.stringify({ type: 'error', error })}`);
     if (!this.canForward) return refuse(404, 'not found');

@@ -2,14 +2,14 @@
 import { beforeAll, expect, test } from '@jest/globals';
 import { hasCriu } from '../../tools/criu.mjs';
 import { describeIf } from '../fixtures/skip.js';
-import { judge } from './judge.js';
-import { playLocally } from './local.js';
-import { hostHas } from './needs.js';
-import { chosen } from './play.js';
-import type { Results, Row, Trial } from './row.js';
-import { COMPOSE } from './rows/compose.js';
-import { LINKS } from './rows/links.js';
-import { CONTAINER_TRIALS } from './table.js';
+import { judge } from '../confinement/judge.js';
+import { playLocally } from '../confinement/local.js';
+import { hostHas } from '../confinement/needs.js';
+import { chosen } from '../confinement/play.js';
+import type { Results, Row, Trial } from '../confinement/row.js';
+import { COMPOSE } from '../confinement/rows/compose.js';
+import { LINKS } from '../confinement/rows/links.js';
+import { CONTAINER_TRIALS } from '../confinement/table.js';
 
 /** The daemon refuses to save or to restore the guests of these rows. They get guests of their own, so that the other rows run. */
 const UNSAVED: readonly (readonly [rows: RegExp, reason: string])[] = [
