@@ -78,7 +78,7 @@ test.each(['crash', 'stop'] as const)('commands, their output and an attached cl
   execFileSync('touch', [`${daemon.dir}/containers/jobs/rootfs/${end}`]);
   await until(() => helpersOf(ending).length === 0, 5_000, 'the end of the command');
   await daemon.launch();
-  expect([(await attached).exit_code, String(stdout.read())]).toEqual([7, 'before\nafter\n']);
+  expect([(await attached).exit_code, String(stdout.read(stdout.readableLength))]).toEqual([7, 'before\nafter\n']);
   await expect(commands.delete(staying)).rejects.toThrow('still running');
   await expect(commands.signal(staying, 'NONE')).rejects.toThrow('Invalid signal');
   await commands.signal(staying);
