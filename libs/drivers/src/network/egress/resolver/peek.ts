@@ -20,7 +20,8 @@ export function peek<T>(socket: Socket, parse: (bytes: Buffer) => T | undefined,
     };
     const giveUp = (): void => finish();
     const read = (): void => {
-      const piece = socket.read() as Buffer | null;
+      // Without a size Node returns one chunk, and does not announce the others again.
+      const piece = socket.read(socket.readableLength || undefined) as Buffer | null;
       if (piece === null) return;
       bytes = Buffer.concat([bytes, piece]);
       pieces += 1;
