@@ -404,7 +404,7 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
 
   testUnless(lacks('restic'))('a backup has no memory', () => {
     writeFileSync(join(site.daemon.dir, 'password'), 'a password for the test');
-    site.incus(`backup repository create disk ${site.directory('repository')} --password-file ${site.daemon.dir}/password`);
+    site.incus(`backup repository create disk ${site.directory('repository', 'outside')} --password-file ${site.daemon.dir}/password`);
     return expectArrivesWithoutMemory('backup create disk %', 'delete %', 'backup restore disk %');
   });
 
