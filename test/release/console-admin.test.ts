@@ -292,6 +292,8 @@ withBrowser('administration in the console', () => {
       await admin.inspect('login-link');
       const link = await submitAndRead(admin, 'Create link');
       await admin.click('Done');
+      await admin.sees('The role operator in project "shop" is as good as');
+      await admin.page.getByRole('button', { name: 'Dismiss' }).last().click();
       await admin.inspect('groups');
       const carol = await Visitor.open(bed.browser, link);
       await carol.page.getByRole('meter', { name: 'Instances' }).and(carol.page.locator('[aria-valuetext="1 of 5"]')).waitFor();
