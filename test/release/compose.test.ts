@@ -16,7 +16,7 @@ let daemon: TestDaemon;
 const ok = (...args: string[]): string => daemon.ok(args, { client: 'ours', env: registry.environment }).trim();
 
 /** Each tier answers with its own words and those of the next, which it finds by its name. */
-const answer = (words: string): string => `#!/bin/sh\necho\necho "${words}"\n`;
+const answer = (words: string): string => `#!/bin/sh\nprintf '\\r\\n'\necho "${words}"\n`;
 
 function apply(tag: string, greeting: string, ...flags: string[]): CommandResult {
   const [directory, host] = [join(daemon.dir, 'shop'), new URL(registry.url).host];

@@ -30,7 +30,7 @@ withBrowser('stacks in the console', () => {
   const answers = (at: number, text: string): Promise<void> => until(async () => (await page(at)) === text, 120_000, `"${text}"`, 500);
   const publish = (version: string): unknown =>
     registry.publish('web', 'latest', {
-      files: { 'www/cgi-bin/ask': `#!/bin/sh\necho\necho "${version} $GREETING"\n` },
+      files: { 'www/cgi-bin/ask': `#!/bin/sh\nprintf '\\r\\n'\necho "${version} $GREETING"\n` },
       config: { Env: ['PATH=/bin'], Cmd: ['sh', '-c', 'echo "<b>listening</b>"; exec httpd -f -vv -h /www'] },
     });
   const showPlan = async (): Promise<void> => {

@@ -17,7 +17,8 @@ const READY = /^(running|degraded)\npushed\n10\.117\.75\.1 /;
 
 const IDENTITY = 'cat /etc/machine-id; journalctl -b -n 1 -o cat --output-fields=_MACHINE_ID; hostname; hostname -I';
 const TRAFFIC = `for host in good.test other.test ${INTERNET_ADDRESS}; do
-  (exec 3<>/dev/tcp/$host/80 && printf 'GET / HTTP/1.0\\r\\nHost: %s\\r\\n\\r\\n' $host >&3 && tail -n 1 <&3) || printf ' refused'
+  page=$(exec 3<>/dev/tcp/$host/80 && printf 'GET / HTTP/1.0\\r\\nHost: %s\\r\\n\\r\\n' $host >&3 && tail -n 1 <&3 | tr -d '\\r')
+  printf %s "\${page:- refused}"
 done`;
 
 let internet: MockInternet;

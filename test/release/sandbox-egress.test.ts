@@ -353,10 +353,10 @@ test('a failed run names what was refused', () => {
 });
 
 test('a failed run does not blame its list for a name without an address', () => {
-  const words = 'run busybox -n -c egress.allow=absent.test -- wget -qO- http://absent.test'.split(' ');
+  const words = 'run busybox -n -c egress.allow=absent.example -- wget -qO- http://absent.example'.split(' ');
   const { stderr } = daemon.incus(words, { client: 'ours' });
-  expect(stderr).toContain('The egress list allows absent.test (dns), but it failed');
-  expect(stderr).not.toContain('refused absent.test');
+  expect(stderr).toContain('The egress list allows absent.example (dns), but it failed');
+  expect(stderr).not.toContain('refused absent.example');
 });
 
 test('the refusals of a run outlast its deadline', () => {
