@@ -17,6 +17,8 @@ const ok = (...args: string[]): string => daemon.ok(args, { client: 'ours', env:
 
 /** Each tier answers with its own words and those of the next, which it finds by its name. */
 const answer = (words: string): string => `#!/bin/sh\nprintf '\\r\\n'\necho "${words}"\n`;
+/** The plan says what a rollback would do to the data. */
+const ONLY_NOTES = expect.stringMatching(/^(Note: .*\n)+$/);
 
 function apply(tag: string, greeting: string, ...flags: string[]): CommandResult {
   const [directory, host] = [join(daemon.dir, 'shop'), new URL(registry.url).host];
@@ -112,7 +114,7 @@ test('an export leaves out the stack, which its Compose file describes', () => {
 
 test('a new tag and a new variable update their service, and the data stays', async () => {
   ok('exec', '--project', 'shop', 'shop-db', '--', 'sh', '-c', 'echo order >/data/rows');
-  expect(apply('2', 'hi')).toMatchObject({ status: 0, stderr: '' });
+  expect(apply('2', 'hi')).toMatchObject({ status: 0, stderr: ONLY_NOTES });
   await shows('web app2 hi order');
   expect(apply('2', 'hi', '--dry-run').status).toBe(0);
 });
@@ -121,13 +123,13 @@ test.each([
   ['an image that does not become healthy', 'broken', 'later'],
   ['a variable that ends the program', '2', 'fatal'],
 ])('%s is rolled back', async (_, tag, greeting) => {
-  expect(apply(tag, greeting)).toMatchObject({ status: 1, stderr: expect.stringContaining('The stack is back as it was') });
+  expect(apply(tag, greeting)).toMatchObject({ status: 1, stderr: expect.stringContaining('The stack is back at its version') });
   await shows('web app2 hi order');
   expect(apply('2', 'hi', '--dry-run').status).toBe(0);
 });
 
 test('the earlier file brings back the earlier version', async () => {
-  expect(apply('1', 'hello')).toMatchObject({ status: 0, stderr: '' });
+  expect(apply('1', 'hello')).toMatchObject({ status: 0, stderr: ONLY_NOTES });
   await shows('web app1 hello order');
 });
 
