@@ -73,8 +73,7 @@ try {
 
 async function makeHost() {
   output('cp', '-a', '--reflink=auto', await debianTree(values.release), root);
-  const programs = dirname(runtimeNode());
-  output('cp', '-a', '--reflink=auto', dirname(programs), join(root, 'opt/node'));
+  output('cp', '-a', '--reflink=auto', dirname(dirname(runtimeNode())), join(root, 'opt/node'));
   output('chmod', '-R', 'a+rX', join(root, 'opt/node'));
   cpSync(CERTIFICATES, join(root, environment.NODE_EXTRA_CA_CERTS), { dereference: true });
   for (const file of ['/etc/resolv.conf', '/etc/hosts']) {

@@ -15,8 +15,7 @@ export function fakePrograms(checkout = ROOT): Programs {
 
 /** @returns The built checkout of a release. */
 export function releasedCheckout(version: string): string {
-  const checkout = execFileSync(process.execPath, [join(ROOT, 'test/fixtures/released-daemon.mjs'), version], { encoding: 'utf8' }).trim();
-  return checkout;
+  return execFileSync(process.execPath, [join(ROOT, 'test/fixtures/released-daemon.mjs'), version], { encoding: 'utf8' }).trim();
 }
 
 export function stockPrograms(): Programs {

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { Fault, invalid } from '@incus/base/fault.js';
-import { clock } from '../clock.js';
+import { within } from '@incus/base/within.js';
 
 const BODY_BYTES_MAX = 4096;
 const BODY_MS = 10_000;
@@ -12,13 +12,7 @@ export async function readUpgradeBody(request: IncomingMessage): Promise<Buffer>
   if (headers['transfer-encoding'] !== undefined) throw invalid('A request for an upgrade needs a Content-Length');
   if (Number(headers['content-length'] ?? 0) > BODY_BYTES_MAX)
     throw new Fault('too-large', `The request body is larger than ${BODY_BYTES_MAX} bytes`);
-  const { promise: late, reject } = Promise.withResolvers<never>();
-  const timer = clock.after(BODY_MS, reject);
-  try {
-    return await Promise.race([buffer(request), late]);
-  } catch {
-    throw invalid('The request body is incomplete');
-  } finally {
-    clearTimeout(timer);
-  }
+  const body = await within(BODY_MS, buffer(request)).catch(() => undefined);
+  if (body === undefined) throw invalid('The request body is incomplete');
+  return body;
 }

@@ -155,9 +155,8 @@ export class Upgrades {
     const path = pathOf(request);
     if (!isTrusted(caller) && !path.startsWith('/1.0/operations/')) throw new Fault('forbidden', 'not authorized');
     refuseForeignSockets(request.headers, caller, config);
-    const first = method === 'POST' ? { body: await readUpgradeBody(request) } : { head };
-    if (method === 'POST' && head.length > 0) socket.unshift(head);
-    await router.forwardUpgrade(request, socket, first, node, caller);
+    const body = method === 'POST' ? await readUpgradeBody(request) : undefined;
+    await router.forwardUpgrade(request, socket, { head, body }, node, caller);
     return true;
   }
 

@@ -54,7 +54,7 @@ const OF_A_MEMBER = new Set([
   'x-usage',
 ]);
 
-/** What was read of a connection after the headers: the first bytes of the new protocol, or the body of a POST. */
+/** What was read of a connection after the headers: the body of a POST, and the first bytes of the new protocol. */
 interface FirstBytes {
   readonly head?: Buffer;
   readonly body?: Buffer;
