@@ -26,11 +26,11 @@ globalThis.lag = Array.from({ length: 128 }, () => Buffer.allocUnsafeSlow(64 * 1
 for (let chunk = 0; chunk < 4096; chunk++) await turn(Buffer.allocUnsafeSlow(64 * 1024));
 console.log(profiler.stop().statistics.filter(({ gcType }) => gcType === 'MarkSweepCompact').length);`;
 
-test('a transfer after an idle time causes at most one full collection for each 64 MiB', async () => {
+test('a transfer after an idle time causes at most one full collection for each 128 MiB', async () => {
   const flags = ['--max-semi-space-size=4', '--no-memory-reducer', '--no-concurrent-array-buffer-sweeping'];
   const options = [...flags, '--input-type=module', '--eval', TRANSFER];
   const { stdout, stderr } = await promisify(execFile)(process.execPath, [...options, '--', ...HEAP_FLAGS]);
   // V8 complains there about a flag that it no longer has.
   expect(stderr).toBe('');
-  expect(Number.parseInt(stdout, 10)).toBeLessThanOrEqual(4);
+  expect(Number.parseInt(stdout, 10)).toBeLessThanOrEqual(2);
 }, 60_000);
