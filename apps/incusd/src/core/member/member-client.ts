@@ -146,6 +146,8 @@ export class MemberClient {
       agent: this.agent,
       handshakeTimeout: TIMEOUT_MS,
       perMessageDeflate: false,
+      // Masks protect proxies that read the traffic, and none can between members. With zeros, both ends skip a pass over each byte.
+      generateMask: (mask) => void mask.fill(0),
     });
     return new Promise((resolve, reject) => {
       const fail = (cause: Error): void => {
