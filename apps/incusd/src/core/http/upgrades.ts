@@ -20,7 +20,7 @@ import type { FullDiskRequests } from './full-disk-requests.js';
 import { acceptLxdHeaders } from './lxd-headers.js';
 import { queryOf } from './request.js';
 import { STRANGER_LIMITS, type Strangers } from './strangers.js';
-import { readUpgradeBody } from './upgrade-body.js';
+import { keepWholeStream, readUpgradeBody } from './upgrade-body.js';
 import { remedyFor } from './remedies/remedy-for.js';
 
 export interface Upgrade {
@@ -92,8 +92,7 @@ export class Upgrades {
     socket.on('error', () => socket.destroy());
     // Copying both ways listens often for its end: over TLS more than the ten times that Node warns of as a leak.
     socket.setMaxListeners(20);
-    // While a body is on its way, Node hands out a stream in place of the socket. That stream must decide when the connection ends.
-    if (socket !== request.socket) request.socket.allowHalfOpen = true;
+    if (socket !== request.socket) keepWholeStream(socket, request.socket);
     acceptLxdHeaders(request);
     const found = this.find(request);
     if (found === undefined) return withoutUpgrade(request, socket, otherwise);

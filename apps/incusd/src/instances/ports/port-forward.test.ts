@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { connect, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
@@ -50,6 +51,23 @@ test('a client that sends nothing gets the greeting of the server', async () => 
   socket.write('{"port":25}');
   expect(await text(socket)).toBe(`${SWITCHED}220 ready`);
 });
+
+// Which buffer has the last bytes when the connection closes depends on their number.
+test.each([100_000, 130_000, 160_000, 190_000])(
+  'a server that has finished sending, and reads late, gets all of %d bytes',
+  async (size) => {
+    const driver = slice.get<InstanceDrivers>(InstanceDriversOf.token as never).get('container') as FakeDriver;
+    const { promise: server, resolve } = Promise.withResolvers<Duplex>();
+    driver.ports.set('web:9', (connection) => resolve(connection.end()));
+    const socket = await begin('{"port":9}'.length);
+    socket.write('{"port":9}');
+    await once(socket.resume(), 'end');
+    await once(socket.end('x'.repeat(size)), 'close');
+    // By this answer, the daemon has seen the end of the connection.
+    await slice.askTls(client, 'GET', '/1.0');
+    expect((await text(await server)).length).toBe(size);
+  },
+);
 
 test.each([
   ['web', '{"port":8}', 500, 'Failed to connect to 127.0.0.1:8 in the instance: Connection refused'],
