@@ -1,3 +1,4 @@
+import { type Fault, invalid } from '@incus/base/fault.js';
 import type { Duplex } from 'node:stream';
 import type { InstanceDriver, InstanceHandle, InstanceRef } from '../driver.js';
 import type { InstanceSpec } from '../spec/instance-spec.js';
@@ -55,3 +56,6 @@ export interface LiveMoving {
 }
 
 export const canMoveLive = (driver: InstanceDriver): driver is InstanceDriver & LiveMoving => 'sendLive' in driver;
+
+export const tpmKeepsPool = (tpm: string): Fault =>
+  invalid(`The instance cannot change its pool while it runs: it has the TPM "${tpm}". Stop it first`);

@@ -16,6 +16,7 @@ import {
   type LiveOrder,
   type LocalCopyOrder,
   type ResumeOrder,
+  tpmKeepsPool,
 } from '@incus/drivers/instance/capabilities/live-migration.js';
 import { clock } from '../../../core/clock.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
@@ -54,23 +55,29 @@ export class LiveMoves {
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
-  /** @param isHere The instance stays on this member. @throws Fault that names what blocks a live migration */
+  /** @param isHere The instance stays on this member, and changes its pool. @throws Fault that names what blocks a live migration */
   check(instance: InstanceRecord, { isHere }: { readonly isHere: boolean }): void {
-    this.driverOf(instance);
-    if (this.runtime.isFrozen(instance.id)) throw invalid('A frozen instance cannot be live-migrated: resume it first');
+    this.checkGuest(instance);
+    const [tpm] = devicesOfType(instance.expandedDevices, 'tpm').map(([name]) => name);
+    if (isHere && tpm !== undefined) throw tpmKeepsPool(tpm);
     if (isHere) return;
     requireMovable(instance, (pool) => this.volumes.isShared({ pool }));
     const { pool: root } = this.specs.volumeOf(instance);
     // swtpm would go on writing to the target's copy of the volume's files.
-    if (this.volumes.isExclusive({ pool: root }) && devicesOfType(instance.expandedDevices, 'tpm').length > 0)
+    if (this.volumes.isExclusive({ pool: root }) && tpm !== undefined)
       throw notImplemented(`live migration of a VM with a TPM in pool "${root}"`);
   }
 
   /** As {@link check}, for a migration to a different server, which sees no pool of this one. */
   checkForServer(instance: InstanceRecord): void {
     this.requireServerMigration();
-    this.check(instance, { isHere: true });
+    this.checkGuest(instance);
     requireMovable(instance, () => false);
+  }
+
+  private checkGuest(instance: InstanceRecord): void {
+    this.driverOf(instance);
+    if (this.runtime.isFrozen(instance.id)) throw invalid('A frozen instance cannot be live-migrated: resume it first');
   }
 
   /** At both ends. @throws Fault `invalid` until an upgrade is finalized */

@@ -95,6 +95,17 @@ describe('a move', () => {
     expect(slice.local.journal.list()).toEqual([]);
   });
 
+  test('of a running VM with a TPM to a different pool is refused in its plan', async () => {
+    Object.assign(slice.get(InstanceRuntime).driver('virtual-machine'), { sendLive: () => Promise.resolve() });
+    const vm = { name: 'v1', type: 'virtual-machine', source: { type: 'none' }, devices: { vtpm: { type: 'tpm' } }, start: true };
+    await done(slice.ask('POST', '/1.0/instances', vm));
+    const post = { action: 'move', move: { name: 'v1', migration: true, pool: 'two', live: true } };
+    expect(await slice.ask('POST', '/1.0/instances/v1/x-plan', post)).toMatchObject({
+      status: 400,
+      error: expect.stringContaining('it has the TPM "vtpm"'),
+    });
+  });
+
   test('that fails leaves the instance unchanged', async () => {
     slice.pools.failNext('createSnapshot', new Fault('internal', 'disk full'));
     expect(await slice.outcome(await move({ pool: 'two' }))).toContain('disk full');

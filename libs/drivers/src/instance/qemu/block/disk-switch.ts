@@ -2,9 +2,8 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
-import { invalid } from '@incus/base/fault.js';
 import type { DiskSpec } from '../../spec/disk.js';
-import type { LiveOrder, LocalCopyOrder } from '../../capabilities/live-migration.js';
+import { type LiveOrder, type LocalCopyOrder, tpmKeepsPool } from '../../capabilities/live-migration.js';
 import type { VmSpec } from '../../spec/instance-spec.js';
 import { type BlockNode, bytesOfNode, nodeNames } from '../monitor/block-nodes.js';
 import { blockJobs, findBlockJob, mirrorUntilReady } from '../monitor/block-jobs.js';
@@ -43,7 +42,7 @@ interface SwitchedDisk {
 /** @param devices Names of the disks in the volume. @throws Fault `invalid` for a disk that cannot move */
 async function disksToCopy(after: VmSpec, devices: readonly string[]): Promise<readonly SwitchedDisk[]> {
   const [tpm] = after.tpms;
-  if (tpm !== undefined) throw invalid(`The instance cannot change its pool while it runs: it has the TPM "${tpm}". Stop it first`);
+  if (tpm !== undefined) throw tpmKeepsPool(tpm);
   const disks = after.disks.filter(({ device }) => devices.includes(device));
   const found = await Promise.all(disks.map(async (spec) => ({ node: nodeName(spec.device), disk: await readyDisk(spec) })));
   const firmware = await prepareFirmware(after);
