@@ -9,7 +9,7 @@ import { findProject } from '@incus/db/repositories/projects/projects.repository
 import type { View } from '@incus/db/store/store.js';
 import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { checkUserName } from '../identity-name.js';
-import { planProfile, type ProfileContent } from './share-profile.js';
+import { planProfile, poolNotes, type ProfileContent } from './share-profile.js';
 import { planProject, projectNotes } from './share-project.js';
 import { checkPerson, isGranted } from './share-role.js';
 
@@ -58,7 +58,7 @@ export function planShare(view: View, post: SharesPost): { readonly changes: Sha
   const login = `Let user/${post.name} stay logged in, and have clients and recovery codes`;
   const shown = {
     changes: [...textsOf(post, changes), ...(isNew ? [login] : [])],
-    notes: [...checkPerson(view, post), ...notes, ...projectNotes(config)],
+    notes: [...checkPerson(view, post), ...notes, ...poolNotes(view, profile.after), ...projectNotes(config)],
     is_new: isNew,
   };
   return { changes, shown };

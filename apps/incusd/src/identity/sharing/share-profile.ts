@@ -9,9 +9,10 @@ import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { hasNetwork } from '@incus/db/repositories/networks/networks.repository.js';
 import { getProfileDefinition, profileExists, profileUserIds } from '@incus/db/repositories/projects/profiles.repository.js';
-import { storagePoolNames } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import { findStoragePool, membersWithPool, storagePoolNames } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { DEFAULT_PROJECT } from '../../core/access/caller.js';
+import { drawbacksOf, POOL_ADVICE } from '../../storage/pools/pool-drawbacks.js';
 
 export const PROFILE = 'default';
 
@@ -47,6 +48,15 @@ export function planProfile(view: View, post: SharesPost, project: ConfigMap): P
     after: { config: { ...defaultLimits(project), ...before.config }, devices: { ...before.devices, ...devices } },
     notes: nic ? [] : ['The default profile gets no NIC, because no managed network was found for it'],
   };
+}
+
+/** In a pool that ignores sizes, a colleague can fill the disk whatever the quota says. */
+export function poolNotes(view: View, profile: ProfileContent): string[] {
+  const name = rootOf(profile)?.[1]['pool'] ?? '';
+  const [member] = membersWithPool(view, name);
+  const pool = member === undefined ? undefined : findStoragePool(view, member, name);
+  const drawback = pool && drawbacksOf(pool).size;
+  return drawback === undefined ? [] : [`${drawback}. ${POOL_ADVICE}`];
 }
 
 /** A change of the profile would change its instances too. */

@@ -3,7 +3,7 @@ import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 
 export const POOL_ADVICE = 'Use a btrfs or zfs pool';
 
-/** What the plan of a stack and the doctor say about a pool. */
+/** What plans and the doctor say about a pool. */
 export function drawbacksOf({ name, driver, config }: StoragePoolRecord): Record<'database' | 'size', string | undefined> {
   const capabilities = STORAGE_DRIVERS.get(driver)?.capabilities(config);
   const pool = `Pool ${name} (${driver})`;
