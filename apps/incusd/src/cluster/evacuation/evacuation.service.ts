@@ -4,8 +4,9 @@ import type { ClusterMemberStatePost } from '@incus/api/cluster/cluster.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { findEvacuation } from '@incus/db/repositories/cluster/nodes-evacuations.repository.js';
 import { findNodeById, getNode, type NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
-import type { Store } from '@incus/db/store/store.js';
-import type { Evacuation } from '@incus/scheduler/evacuation.js';
+import { instanceBackups } from '@incus/db/repositories/storage/exports.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
+import type { Evacuation, InstancePlan } from '@incus/scheduler/evacuation.js';
 import type { Caller } from '../../core/access/caller.js';
 import { MembersService } from '../members/members.service.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
@@ -16,6 +17,11 @@ import { StoreOf } from '../../core/store.port.js';
 import { asMode, Evacuator } from './evacuator.js';
 import { patiently } from './patience.js';
 import { RETIREMENT } from './retirement-mode.js';
+
+function withExportsNamed(view: View, plan: InstancePlan): InstancePlan {
+  const isKept = plan.steps.some(({ kind }) => kind === 'move') && instanceBackups.list(view, plan.instance.id).length > 0;
+  return isKept ? { ...plan, reason: 'its move will fail, because it has exports on this member. Download and delete them' } : plan;
+}
 
 /** `POST /1.0/cluster/members/{name}/state`: checks the request, and runs it as an operation on the member itself. One at a time. */
 @Injectable()
@@ -60,7 +66,8 @@ export class EvacuationService {
   async planFor(name: string, mode: string): Promise<Evacuation> {
     this.members.requireClustered();
     const node = await this.store.read((view) => getNode(view, name));
-    return this.evacuator.plan(node, asMode(mode), false);
+    const { plans, unsupported } = await this.evacuator.plan(node, asMode(mode), false);
+    return { plans: this.store.readNow((view) => plans.map((plan) => withExportsNamed(view, plan))), unsupported };
   }
 
   private async evacuate(caller: Caller | undefined, node: NodeRecord, mode: string): Promise<Operation> {
