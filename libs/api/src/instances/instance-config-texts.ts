@@ -32,7 +32,7 @@ export const INSTANCE_CONFIG_TEXTS = {
     '`0`',
   ],
   'boot.host_shutdown_action': [
-    'What happens to the instance when the server shuts down: `stop`, `force-stop`, for containers `refresh-migrate`, or for VMs `stateful-stop`.',
+    'What happens to the instance when the server shuts down: `stop`, `force-stop`, or with `migration.stateful` also `stateful-stop`.',
     '`stop`',
   ],
   'boot.host_shutdown_timeout': ['Seconds that the instance has to stop when the server shuts down; then it is killed.', '`30`'],

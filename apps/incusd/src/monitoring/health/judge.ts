@@ -24,7 +24,7 @@ import { doctorErrors, doctorWarnings } from './checks/doctor.js';
 import { failoverNotes, incompleteBackups, restoreNotes } from './checks/protection-gaps.js';
 import { interruptedStacks, partlyStoppedStacks } from './checks/stacks.js';
 
-/** By the names that findings carry, in the order in which they are shown. A new check needs a row in `docs/clusters/health.md`. */
+/** By the names that findings carry, in the order in which they are shown. A new check needs a row in `docs/reference/details/health.md`. */
 const CHECKS: Readonly<Record<string, Check>> = {
   quorum,
   link: links,
