@@ -56,7 +56,7 @@ writeResult(
   `## Containers with their memory
 
 Written by \`npm run bench:memory\`: medians of ${runs} runs with a Node server that holds 200 MB. The pause is the silence that a websocket client sees.
-CRIU's time is that of the same dump and restore, without its waits for the daemon. The members share one disk. ${conditions()}
+CRIU's time is that of the same dump and restore, without its waits for the daemon. A stop also waits until its state is on the disk. The members share one disk. ${conditions()}
 
 | What | Pause | CRIU alone | Ratio | Target |
 |---|---|---|---|---|
@@ -65,14 +65,22 @@ ${rows.join('\n')}
 );
 
 async function measurePool(pool: string): Promise<void> {
-  const keys = '-c migration.stateful=true -c environment.MB=200 -c environment.TICK_MS=10';
+  const driver = pool === 'default' ? 'dir' : pool;
+  const move = (): string[] => [`move app --target ${otherThan(cluster.serverOf('app'))}`];
+  await withGuest(pool, '', async (client) => {
+    await measure(`move, ${driver}`, client, move, '≤ 2x');
+    await measure(`stop and start, ${driver}`, client, () => ['stop app --stateful', 'start app']);
+  });
+  await withGuest(pool, '-c environment.REWRITE_MS=50', (client) => measure(`move while every page changes, ${driver}`, client, move));
+}
+
+async function withGuest(pool: string, options: string, work: (client: Client) => Promise<void>): Promise<void> {
+  const keys = `-c migration.stateful=true -c environment.MB=200 -c environment.TICK_MS=10 ${options}`;
   admin.ok(`incus launch test:echo app --target m1 -s ${pool} -n mesh0 -d eth0,ipv4.address=${GUEST_ADDRESS} ${keys}`);
   await until(() => cluster.fetch(`http://${ADDRESS}:7000`) !== '', 60_000, 'the server', 500);
   const client = Client.websocket(cluster.onLan.split(' '), `ws://${ADDRESS}:7000`);
-  const driver = pool === 'default' ? 'dir' : pool;
   try {
-    await measure(`stop and start, ${driver}`, client, () => ['stop app --stateful', 'start app']);
-    await measure(`move, ${driver}`, client, () => [`move app --target ${otherThan(cluster.serverOf('app'))}`]);
+    await work(client);
   } finally {
     client.stop();
   }
@@ -80,7 +88,7 @@ async function measurePool(pool: string): Promise<void> {
 }
 
 /** The first run includes the trials of CRIU, and does not count. */
-async function measure(label: string, client: Client, commands: () => string[]): Promise<void> {
+async function measure(label: string, client: Client, commands: () => string[], target = ''): Promise<void> {
   const [pauses, own]: [number[], number[]] = [[], []];
   for (let run = 0; run <= runs; run++) {
     await client.next();
@@ -95,6 +103,6 @@ async function measure(label: string, client: Client, commands: () => string[]):
     own.push(criuMs());
   }
   const [pause, criu] = [median(pauses), median(own)];
-  rows.push(`| ${label} | ${pause.toFixed(0)} ms | ${criu.toFixed(0)} ms | ${(pause / criu).toFixed(2)}x | ≤ 2x |`);
+  rows.push(`| ${label} | ${pause.toFixed(0)} ms | ${criu.toFixed(0)} ms | ${(pause / criu).toFixed(2)}x | ${target} |`);
   console.log(rows.at(-1));
 }

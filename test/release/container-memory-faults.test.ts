@@ -1,4 +1,6 @@
 /** A move with the memory is never worse than a restart: whatever fails or is killed, the container ends up running, and only once. */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { hasCriu } from '../../tools/criu.mjs';
@@ -33,6 +35,9 @@ let sides: Record<(typeof SIDES)[number], Server>;
 
 const connect = (): Client => Client.shell(cluster.onLan.split(' '), ADDRESS, PORT);
 const move = (): Promise<number> => pair.member('w').incusInBackground(['move', 'app', '--target', sides.target]);
+/** The file systems in which the member keeps the states of moving containers. */
+const transitsOn = (server: Server): string[] =>
+  readdirSync(join(pair.member(server).dir, 'run')).filter((name) => name.startsWith('.transit-'));
 const boots = (): number => Number(pair.sh('app', 'wc -l </boots'));
 
 async function ask(script: string): Promise<string> {
@@ -96,9 +101,10 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
     await ask('true');
   });
 
-  afterEach(() => {
+  afterEach(async () => {
     client.stop();
     expect([...pair.doubles]).toEqual([]);
+    await until(() => SIDES.every((side) => transitsOn(sides[side]).length === 0), PATIENCE_MS, 'the memory of the move to be freed');
   });
 
   afterAll(async () => {
@@ -124,6 +130,26 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
     expect(await ask('echo $VALUE')).toBe(value);
   });
 
+  test('its memory is on the target before its pause, and its volume gets only a ticket', async () => {
+    // Each member has its own mounts.
+    const filesOnTarget = (...path: string[]): string[] => {
+      const { pid, dir } = pair.member(sides.target);
+      return readdirSync(join(`/proc/${pid}/root`, dir, ...path));
+    };
+    const expectAhead = (): void => expect(filesOnTarget('run', ...transitsOn(sides.target))).toEqual(['ahead']);
+    expect(await hook.heldAt('network-lock', move, expectAhead)).toBe(0);
+    sides = { source: sides.target, target: sides.source };
+    const expectTicket = (): void => expect(filesOnTarget('storage-pools/default/containers/app/state')).toHaveLength(1);
+    expect(await hook.heldAt('pre-restore', move, expectTicket)).toBe(0);
+    expect(await ask('echo $VALUE')).toBe(value);
+  });
+
+  test('takes a state that is much larger than its memory in its volume', async () => {
+    await ask('yes | head -c 120000000 >/large; sleep 4243 </large >/large.out 2>&1 & sleep 1; rm /large; echo $! >/pid');
+    expect(await move()).toBe(0);
+    expect(await ask('wc -c </proc/$(cat /pid)/fd/0; kill $(cat /pid); echo $VALUE')).toBe(`120000000\n${value}`);
+  });
+
   test.each(['network-lock', 'post-dump', 'pre-restore', 'post-restore'])(
     'keeps its connection on the source if CRIU fails at %s',
     async (step) => {
@@ -145,6 +171,12 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
     expect([cluster.serverOf('app'), await findValue()]).toEqual([sides.source, booted]);
   });
 
+  test('a stored export is in the plan of an evacuation', () => {
+    admin.ok(`incus query --wait -X POST /1.0/instances/app/backups -d '{"name":"kept"}'`);
+    expect(admin.ok(`incus query /1.0/x-plans/evacuation/${sides.source}`)).toContain('its move will fail, because it has exports');
+    admin.ok('incus query --wait -X DELETE /1.0/instances/app/backups/kept');
+  });
+
   test('an open session is in the plans', async () => {
     const session = pair.member('m1').incusInBackground(['exec', 'app', '--', 'sleep', '4242']);
     await until(async () => (await ask('pidof sleep')) !== '', PATIENCE_MS, 'the session');
@@ -162,6 +194,8 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
       const before = boots();
       await hook.heldAt(step, move, () => killAndLaunch(sides[side]));
       await expectRunsOnce(before);
+      // The target has the state by then, and needs the source no longer.
+      if (side === 'source' && STEPS.indexOf(step) >= STEPS.indexOf('pre-restore')) expect(await findValue()).toBe(value);
     },
   );
 

@@ -290,6 +290,15 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
     await expectBooted(guest);
   });
 
+  testUnless(lacks('filefrag'))('its state and its last writes are on the disk when the stop ends', async () => {
+    const guest = await site.launch('test:app');
+    await guest.shell.ask('yes | head -c 100000 >/written');
+    site.incus(`stop --stateful ${guest.name}`);
+    const state = site.statePath(guest.name);
+    const files = [join(state, '../rootfs/written'), join(state, 'images/pages-1.img'), join(state, 'seal')];
+    expect(execFileSync('filefrag', ['-v', ...files], { encoding: 'utf8' })).not.toContain('delalloc');
+  });
+
   test('start --stateless discards the state', async () => {
     const guest = await site.launch('test:app');
     site.incus(`stop --stateful ${guest.name}`);

@@ -47,7 +47,7 @@ const orders = {
   'apps/incusd/src/storage': `core snapshots migration exports pools custom-volumes daemon-storage volume-files volume-snapshots
     volume-exports volume-copies volume-migration volume-listing dependents instance-volumes buckets`,
   'apps/lxd-to-incus/src': 'database host files checks ovn cluster',
-  'apps/incusd/src/instances/migration': 'ends live refresh server copy move',
+  'apps/incusd/src/instances/migration': 'ends live memory refresh server copy move',
   'libs/api/src': 'values filter host access images ingress instances networks devices projects storage cluster server',
   'libs/client/src': 'runs resources web simplestreams compose',
   'libs/cluster/src': 'ports raft runtime etcd memory',
@@ -55,7 +55,7 @@ const orders = {
   'libs/drivers/src': 'host disk documents acme haproxy restic sftp ovsdb network image storage instance',
   'libs/drivers/src/host': 'lanes files programs usage network resources sockets disks kernel helpers checks devices',
   'libs/drivers/src/image': 'archive disks template packing parsers foreign guests oci backup',
-  'libs/drivers/src/instance': 'spec capabilities uefi lease nics proxies lxc qemu fake',
+  'libs/drivers/src/instance': 'spec capabilities transit uefi lease nics proxies lxc qemu fake',
   'libs/drivers/src/instance/qemu':
     'monitor options firmware host hardware agent devices block command-line nbd process hotplug migration lifecycle',
   'libs/drivers/src/network': 'links addresses config firewall egress other-firewalls floating bridge mesh parent ovn fake',

@@ -42,8 +42,9 @@ import { sftpRoute } from '../core/files/sftp.upgrade.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { InstanceFiles } from '../instances/files/instance-files.js';
 import { LiveConnections } from '../instances/migration/live/live-connections.js';
+import { MemoryReception } from '../instances/migration/memory/memory-reception.js';
 import { MoveReception } from '../instances/migration/move/move-reception.service.js';
-import { liveMovesRoute, movesRoute } from '../instances/migration/move/moves.upgrade.js';
+import { liveMovesRoute, receptionRoute } from '../instances/migration/move/moves.upgrade.js';
 import { EgressReconciler } from '../instances/egress/egress.reconciler.js';
 import { InstanceAclsReconciler } from '../instances/update/instance-acls.reconciler.js';
 import { DescriptionKeeper } from '../instances/exports/description-keeper.js';
@@ -81,7 +82,7 @@ import { operationWebsocketRoute } from '../core/operations/operations.upgrade.j
 import { OperationHistory } from '../core/operations/history/operation-history.service.js';
 import { OperationsService } from '../core/operations/operations.service.js';
 import { ReplicasReconciler } from '../protection/replication/holding/replicas.reconciler.js';
-import { ReplicaReception, replicasRoute } from '../protection/replication/receiving/replica-reception.js';
+import { ReplicaReception } from '../protection/replication/receiving/replica-reception.js';
 import { ReplicationScheduler } from '../protection/replication/sending/replication-scheduler.js';
 import { DiskWatch } from '../server/disk-watch.js';
 import { HttpsListener } from '../server/https-listener.js';
@@ -417,9 +418,10 @@ function registerUpgrades(nest: INestApplication): void {
   upgrades.register(sftpRoute('/1.0/storage-pools/:pool/volumes/:type/:volume/sftp', nest.get(VolumeFiles)));
   for (const route of nbdRoutes(nest.get(NbdService))) upgrades.register(route);
   upgrades.register(portForwardRoute(nest.get(InstancesService), nest.get(InstancePorts)));
-  upgrades.register(movesRoute(nest.get(MoveReception)));
+  upgrades.register(receptionRoute('moves', nest.get(MoveReception)));
+  upgrades.register(receptionRoute('memory', nest.get(MemoryReception)));
   upgrades.register(liveMovesRoute(nest.get(LiveConnections)));
-  upgrades.register(replicasRoute(nest.get(ReplicaReception)));
+  upgrades.register(receptionRoute('replicas', nest.get(ReplicaReception)));
 }
 
 /** An address that the host has lost must not keep the daemon from starting, or from listening on its other addresses. */

@@ -59,6 +59,10 @@ import { GuestEvents } from './guest/guest-events.js';
 import { DeviceMonitor } from './update/device-monitor.js';
 import { ImageDisks } from './create/image-disks.service.js';
 import { MemoryObstacles } from './placement/memory-obstacles.js';
+import { StateTransits } from './guest/state-transits.js';
+import { MemoryDepartures } from './migration/memory/memory-departures.js';
+import { MemoryReception } from './migration/memory/memory-reception.js';
+import { TransitEnds } from './migration/memory/transit-ends.js';
 import { MoveMemory } from './migration/move/move-memory.js';
 import { IdMaps } from './id-maps/id-maps.js';
 import { InstanceCopyService } from './migration/copy/instance-copy.service.js';
@@ -467,6 +471,10 @@ import { UpdateGates } from './ports/update-gates.js';
     RestorePlanner,
     SnapshotRollback,
     SavedMemory,
+    StateTransits,
+    TransitEnds,
+    MemoryDepartures,
+    MemoryReception,
     MoveMemory,
     InstanceDevices,
     SpecBuilder,
@@ -520,6 +528,7 @@ import { UpdateGates } from './ports/update-gates.js';
     LiveConnections,
     LiveMoves,
     MoveReception,
+    MemoryReception,
     InstanceDevices,
     MoveChecks,
     MovePreviews,
@@ -527,6 +536,7 @@ import { UpdateGates } from './ports/update-gates.js';
     MovePlanner,
     MoveRecords,
     MoveRestarts,
+    MoveMemory,
     MoveEnds,
   ],
 })

@@ -430,6 +430,7 @@ export const INTERNAL_CALLS = {
 export const INTERNAL_SOCKETS = {
   moves: '/internal/cluster/moves',
   liveMoves: '/internal/cluster/moves/live',
+  memory: '/internal/cluster/moves/memory',
   replicas: '/internal/cluster/replicas',
 } as const;
 export type SocketName = keyof typeof INTERNAL_SOCKETS;

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
-import { invalid, notImplemented } from '@incus/base/fault.js';
+import { faultFrom, invalid, notImplemented } from '@incus/base/fault.js';
 import { isTmpfsDisk } from '@incus/api/devices/devices.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { type InstanceRecord, setInstanceStateful } from '@incus/db/repositories/instances/instances.repository.js';
@@ -10,9 +10,11 @@ import { listPortsOfInstance } from '@incus/db/repositories/networks/mesh.reposi
 import type { Store } from '@incus/db/store/store.js';
 import type { InstanceDriver, InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
+import type { MountSpec } from '@incus/drivers/instance/spec/mount.js';
 import { canKeepState, type StateKeeping } from '@incus/drivers/instance/capabilities/state-keeping.js';
 import { isPresent } from '@incus/drivers/host/files/if-present.js';
-import { rm } from '@incus/drivers/host/lanes/files.js';
+import { mkdir, rm, writeFile } from '@incus/drivers/host/lanes/files.js';
+import { syncFileSystem } from '@incus/drivers/storage/trees/durable.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
@@ -22,10 +24,30 @@ import { attachedDisks, attachedVolumes } from '../devices/disk/disk-selectors.j
 import { attachedNics } from '../devices/nic/nic-selectors.js';
 import { runningSpec } from '../spec/running-spec.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
+import { StateTransits, type Transit } from './state-transits.js';
 
 /** In the instance's volume, as in Incus. That of a container is a directory. */
 const fileOf = ({ volumePath }: InstanceSpec): string => join(volumePath, 'state');
 const removeState = (spec: InstanceSpec): Promise<void> => rm(fileOf(spec), { recursive: true, force: true });
+
+async function leaveTicket(spec: InstanceSpec, { token }: Transit): Promise<void> {
+  await removeState(spec);
+  await mkdir(fileOf(spec), { mode: 0o700 });
+  await writeFile(join(fileOf(spec), token), '');
+}
+
+/** The stop unmounts a file system that only the container has, which writes it too. */
+function hostDirectoryOf({ source, isFile, made }: MountSpec): string[] {
+  if (made !== undefined) return made.kind === 'part' ? [made.directory] : [];
+  return [isFile ? dirname(source) : source];
+}
+
+/** After a power cut, the memory of a container must not meet files that lack its last writes. */
+async function syncDisks(spec: InstanceSpec): Promise<void> {
+  if (spec.type !== 'container') return;
+  const written = spec.mounts.filter(({ readonly }) => !readonly).flatMap(hostDirectoryOf);
+  for (const path of [spec.volumePath, ...written]) if (await isPresent(path)) await syncFileSystem(path);
+}
 
 /** Spares most containers a look into their volume. */
 const mayHaveState = (instance: InstanceRecord): boolean => instance.type !== 'container' || instance.stateful || keepsMemory(instance);
@@ -44,6 +66,7 @@ export class SavedMemory {
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @PeersOf private readonly peers: Peers,
+    @Inject(StateTransits) private readonly transits: StateTransits,
   ) {}
 
   /** @throws Fault if the instance does not support a stateful stop or start */
@@ -93,40 +116,71 @@ export class SavedMemory {
     }
   }
 
-  /** Saves the state and ends the guest; the caller records the stop. On failure, also without a quorum, the guest keeps running. */
-  async stop(instance: InstanceRecord, signal: AbortSignal): Promise<void> {
+  /**
+   * Saves the state and ends the guest; the caller records the stop. On failure, also without a quorum, the guest keeps running.
+   * @param transit Takes the state instead of the volume. A power cut loses it, so the disks need not be synced.
+   */
+  async stop(instance: InstanceRecord, signal: AbortSignal, transit?: Transit): Promise<void> {
     const driver = this.require(instance, 'stop');
     await this.runtime.requireNoReader(instance.id, 'stop');
     const spec = await this.withFacts(instance, await runningSpec(this.runtime, this.specs, instance));
+    const path = transit?.area.state ?? fileOf(spec);
     let isRecorded = false;
     const record = async (): Promise<void> => {
-      // After a power cut, the memory must not meet files that lack its last writes.
+      if (transit !== undefined) await leaveTicket(spec, transit);
       if (instance.type === 'container') await this.volumes.writeBack(this.specs.volumeOf(instance), attachedVolumes(instance));
+      if (transit === undefined) await syncDisks(spec);
       await this.record(instance, true);
       isRecorded = true;
     };
-    await driver.saveState(spec, fileOf(spec), signal, record).catch(async (error: unknown) => {
-      if (isRecorded && !(await this.isComplete(spec))) await this.record(instance, false);
+    await driver.saveState(spec, path, signal, record).catch(async (error: unknown) => {
+      if (await this.isComplete(spec, path)) throw error;
+      if (isRecorded) await this.record(instance, false);
+      if (transit !== undefined) await removeState(spec);
       throw error;
     });
   }
 
   /** Checks the file too: a transaction that timed out may have been committed after the file was removed. */
   async has(instance: InstanceRecord): Promise<boolean> {
-    return instance.stateful && (await this.isComplete(this.specs.known(instance)));
+    if (!instance.stateful) return false;
+    const spec = this.specs.known(instance);
+    const transit = await this.transits.namedIn(instance.id, fileOf(spec));
+    await Promise.allSettled([transit?.arrival]);
+    return this.isComplete(spec, transit?.area.state ?? fileOf(spec));
   }
 
   async start(instance: InstanceRecord, spec: InstanceSpec, signal: AbortSignal): Promise<InstanceHandle> {
     const driver = this.require(instance, 'start');
     if (!instance.stateful) throw invalid('Instance has no existing state to restore');
-    if (!(await this.has(instance))) throw invalid('The saved state of the instance is missing: start it with --stateless');
+    const transit = await this.transits.namedIn(instance.id, fileOf(spec));
+    await transit?.arrival.catch((error: unknown) => Promise.reject(faultFrom('The memory of the container has not arrived', error)));
+    const path = transit?.area.state ?? fileOf(spec);
+    if (!(await this.isComplete(spec, path))) throw invalid('The saved state of the instance is missing: start it with --stateless');
     const complete = await this.withFacts(instance, spec);
     await this.record(instance, false);
-    try {
-      return await driver.startFromState(complete, fileOf(spec), signal);
-    } catch (error) {
+    const handle = await driver.startFromState(complete, path, signal).catch(async (error: unknown) => {
       // Without the file the instance has run, and may have changed its disks.
-      if (await this.isComplete(spec)) await this.record(instance, true);
+      if (await this.isComplete(spec, path)) await this.record(instance, true);
+      throw error;
+    });
+    // The guest runs, so its start must not fail. What stays is void, and the next save or start removes it or reports why it cannot.
+    await Promise.allSettled([removeState(spec)]);
+    return handle;
+  }
+
+  /** Replaces the ticket of a state with the state, if the volume has that ticket. After a failure the instance has no state. */
+  async storeInVolume(instance: InstanceRecord, transit: Transit): Promise<void> {
+    await this.volumes.reach(this.specs.volumeOf(instance));
+    const spec = this.specs.known(instance);
+    if ((await this.transits.namedIn(instance.id, fileOf(spec))) !== transit) return;
+    try {
+      await transit.arrival;
+      await transit.area.copyTo(fileOf(spec));
+      await syncDisks(spec);
+      await rm(join(fileOf(spec), transit.token));
+    } catch (error) {
+      await this.drop(instance, spec);
       throw error;
     }
   }
@@ -154,9 +208,9 @@ export class SavedMemory {
     await removeState(spec);
   }
 
-  private isComplete(spec: InstanceSpec): Promise<boolean> {
-    const driver = this.runtime.driver(spec.type);
-    return (canKeepState(driver) ? driver.hasState?.(fileOf(spec)) : undefined) ?? isPresent(fileOf(spec));
+  private isComplete({ type }: InstanceSpec, path: string): Promise<boolean> {
+    const driver = this.runtime.driver(type);
+    return (canKeepState(driver) ? driver.hasState?.(path) : undefined) ?? isPresent(path);
   }
 
   private async withFacts({ expandedDevices: devices }: InstanceRecord, spec: InstanceSpec): Promise<InstanceSpec> {

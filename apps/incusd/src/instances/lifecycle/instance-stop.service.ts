@@ -7,6 +7,7 @@ import { END_REPORT_MS, InstanceRuntime } from '../core/instance-runtime.js';
 import type { EndCause } from '../core/end-cause.js';
 import { GuestProblems } from '../guest/guest-problems.js';
 import { SavedMemory } from '../guest/saved-state.js';
+import type { Transit } from '../guest/state-transits.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { ownStopMs, STOP_TIMEOUT_MS } from './power-actions.js';
 import { PowerQueue } from './power-queue.js';
@@ -70,8 +71,8 @@ export class InstanceStopService {
   }
 
   /** As {@link interrupt}, and saves the guest's state. On failure the guest keeps running. */
-  async interruptWithMemory(instance: InstanceRecord, signal: AbortSignal, cause: EndCause): Promise<void> {
-    await this.save(instance, signal);
+  async interruptWithMemory(instance: InstanceRecord, signal: AbortSignal, cause: EndCause, transit?: Transit): Promise<void> {
+    await this.save(instance, signal, transit);
     await this.records.release(instance, cause);
   }
 
@@ -87,12 +88,12 @@ export class InstanceStopService {
   }
 
   /** As {@link end}, and saves the guest's state. On failure the guest keeps running. */
-  async save(instance: InstanceRecord, signal: AbortSignal): Promise<void> {
+  async save(instance: InstanceRecord, signal: AbortSignal, transit?: Transit): Promise<void> {
     this.problems.refuseIfHalted(instance, 'save its state');
     await this.whileStopping(instance, async () => {
       const ended = this.runtime.untilStopped(instance.id, undefined);
       await this.runtime.whileDrained(instance.id, async () => {
-        await this.memory.stop(instance, signal);
+        await this.memory.stop(instance, signal, transit);
         await ended;
       });
     });

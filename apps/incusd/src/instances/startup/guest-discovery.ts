@@ -9,6 +9,7 @@ import { driverRef } from '../core/driver-ref.js';
 import { Balloons } from '../guest/balloons.js';
 import { SavedMemory } from '../guest/saved-state.js';
 import { GuestEndService } from '../lifecycle/guest-end.service.js';
+import { TransitEnds } from '../migration/memory/transit-ends.js';
 import { retrying } from '../../core/retries.js';
 
 /** How many instances are probed in parallel. A hung one takes seconds, and must not hold up the others. */
@@ -27,6 +28,7 @@ export class GuestDiscovery {
     @Inject(GuestEndService) private readonly ends: GuestEndService,
     @Inject(SavedMemory) private readonly memory: SavedMemory,
     @Inject(Balloons) private readonly balloons: Balloons,
+    @Inject(TransitEnds) private readonly transits: TransitEnds,
     @Log private readonly log: Log,
   ) {}
 
@@ -48,6 +50,7 @@ export class GuestDiscovery {
         this.log.warn({ err: error, instance: instance.name }, 'could not remove an incomplete saved state'),
       );
     });
+    await this.transits.adoptLeftovers();
   }
 
   /** Forgets what runs, and asks again. */

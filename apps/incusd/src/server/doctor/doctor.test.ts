@@ -66,6 +66,7 @@ describe('CRIU', () => {
         return obstacle;
       },
       stateObstacle: async () => undefined,
+      memoryOf: async () => undefined,
     };
     Object.assign(slice.get(InstanceRuntime).driver('container'), saving);
   });

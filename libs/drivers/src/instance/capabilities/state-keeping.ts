@@ -15,7 +15,7 @@ export interface StateKeeping {
   copyState(spec: InstanceSpec, path: string, signal: AbortSignal, meanwhile: () => Promise<void>): Promise<void>;
   /** For a driver whose state can be there and yet be void. Default: the file exists. */
   hasState?(path: string): Promise<boolean>;
-  /** As `start`, with the memory from the file. Removes the file before the instance can change its disks. */
+  /** As `start`, with the memory from the file. Removes the file, or makes it void, before the instance can change its disks. */
   startFromState(spec: InstanceSpec, path: string, signal: AbortSignal): Promise<InstanceHandle>;
 }
 

@@ -89,11 +89,12 @@ import { InitExits } from './init-exits.js';
 import { wasFenced } from '../lease/member-lease.js';
 import type { MemoryKillCounting, MemoryKills } from '../capabilities/memory-kills.js';
 import { keepMemoryEvents, keptMemoryKills } from './memory-events.js';
-import type { ProcessSaving } from '../capabilities/process-saving.js';
+import type { GuestMemory, ProcessSaving } from '../capabilities/process-saving.js';
 import type { StateKeeping } from '../capabilities/state-keeping.js';
 import type { IdRange } from '../spec/id-range.js';
 import { type ContainerRestore, wasRestoring } from './state/container-restore.js';
 import { ContainerStates } from './state/container-states.js';
+import { guestMemory } from './state/guest-processes.js';
 import { isSealed } from './state/state-directory.js';
 import { recordStartTerms } from './state/state-terms.js';
 
@@ -225,6 +226,10 @@ export class LxcDriver
 
   stateObstacle(spec: ContainerSpec): Promise<string | undefined> {
     return this.states.obstacle(spec);
+  }
+
+  async memoryOf(ref: InstanceRef): Promise<GuestMemory | undefined> {
+    return guestMemory((await this.running.require(ref)).groups);
   }
 
   private async launch(spec: ContainerSpec, signal: AbortSignal, restore: ContainerRestore | undefined): Promise<InstanceHandle> {

@@ -11,15 +11,16 @@ export type Command = readonly [string, ...string[]];
 interface StreamOptions {
   readonly signal: AbortSignal;
   readonly onProgress?: (bytes: number, chunk: Buffer) => void;
-}
-
-interface ReceiveOptions extends StreamOptions {
   /** What errors call the program, where the command starts with a wrapper. */
   readonly label?: string;
 }
 
 /** Writes the command's output to a stream, and ends the stream. */
-export async function sendStream(argv: Command, open: () => Writable, { signal, onProgress }: StreamOptions): Promise<void> {
+export async function sendStream(
+  argv: Command,
+  open: () => Writable,
+  { signal, onProgress, label = argv[0].toUpperCase() }: StreamOptions,
+): Promise<void> {
   signal.throwIfAborted();
   const program = await start(argv);
   const said = lastWords(program);
@@ -34,7 +35,7 @@ export async function sendStream(argv: Command, open: () => Writable, { signal, 
     const code = await program.exited;
     signal.throwIfAborted();
     if (output.errored !== null) throw output.errored;
-    if (code !== 0) throw new Fault('internal', `Failed ${argv[0].toUpperCase()} send: exit status ${code} (${said()})`);
+    if (code !== 0) throw new Fault('internal', `Failed ${label} send: exit status ${code} (${said()})`);
   } finally {
     stop();
     signal.removeEventListener('abort', stop);
@@ -45,7 +46,7 @@ export async function sendStream(argv: Command, open: () => Writable, { signal, 
 export async function receiveStream(
   argv: Command,
   open: () => Readable,
-  { signal, onProgress, label = argv[0].toUpperCase() }: ReceiveOptions,
+  { signal, onProgress, label = argv[0].toUpperCase() }: StreamOptions,
 ): Promise<void> {
   signal.throwIfAborted();
   const program = await start(argv);

@@ -62,7 +62,7 @@ export class InstanceMoves implements InstanceMover {
    */
   move(caller: Caller | undefined, given: Pick<InstanceRecord, 'id' | 'name'>, toMember: string, options: MoveOptions = {}): Promise<void> {
     const move = (): Promise<void> => this.moveNow(caller, given, toMember, options);
-    return this.runtime.moving(given.id, () => this.checks.againAfterRename(given.id, options, move), toMember);
+    return this.restarts.moving(given.id, () => this.checks.againAfterRename(given.id, options, move), toMember);
   }
 
   private async moveNow(

@@ -12,9 +12,10 @@ import { attachedVolumes } from '../../devices/disk/disk-selectors.js';
 import { MoveEnds, moveEnd } from '../ends/move-ends.js';
 import { LiveMoves } from '../live/live-moves.service.js';
 import type { PlannedMove } from './move-planner.js';
-import { lastRefusal, type Offer, receiveAcceptance, receiveArrival, refusalAfterFailure } from './move-protocol.js';
+import { type Offer, receiveAcceptance, receiveArrival } from './move-protocol.js';
+import { lastRefusal, refusalAfterFailure } from '../ends/move-refusals.js';
 import { MoveRecords } from './move-records.js';
-import { watchPeer } from './peer-watch.js';
+import { watchPeer } from '../ends/peer-watch.js';
 
 /** Sends an instance to another member, where `MoveReception` receives it. */
 @Injectable()

@@ -5,7 +5,8 @@ import { invalid } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import { sendDocument } from '@incus/drivers/storage/transport/channel.js';
 import { WebSocket, WebSocketServer } from 'ws';
-import { receiveArrival, refusalAfterFailure, refusalOf } from './move-protocol.js';
+import { receiveArrival } from './move-protocol.js';
+import { refusalAfterFailure, refusalOf } from '../ends/move-refusals.js';
 import { remedyFor } from '../../../core/http/remedies/remedy-for.js';
 import { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
 

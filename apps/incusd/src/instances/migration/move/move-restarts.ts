@@ -24,6 +24,11 @@ export class MoveRestarts {
     @Log private readonly log: Log,
   ) {}
 
+  /** Runs a whole move, with the start on either member. */
+  moving(id: number, move: () => Promise<void>, toMember?: string): Promise<void> {
+    return this.runtime.moving(id, () => this.memory.during(id, move), toMember);
+  }
+
   /** Kills the guest after `boot.host_shutdown_timeout`. Must be called while holding the instance's lock. */
   async stop(caller: Caller | undefined, instance: InstanceRecord, target: NodeRecord, options: MoveOptions): Promise<void> {
     const detail = await this.memory.save(caller, instance, target, options);

@@ -1,12 +1,12 @@
+import type { WebSocket } from 'ws';
 import type { UpgradeRoute } from '../../../core/http/upgrades.js';
-import { INTERNAL_SOCKETS } from '../../../core/member/internal-calls.js';
+import { INTERNAL_SOCKETS, type SocketName } from '../../../core/member/internal-calls.js';
 import type { LiveConnections } from '../live/live-connections.js';
-import type { MoveReception } from './move-reception.service.js';
 
-/** The control connection of a move. Only cluster members are admitted. */
-export function movesRoute(reception: MoveReception): UpgradeRoute {
+/** A websocket on which a different member sends something. Only cluster members are admitted. */
+export function receptionRoute(name: SocketName, reception: { receive(socket: WebSocket): Promise<void> }): UpgradeRoute {
   return {
-    path: new RegExp(`^${INTERNAL_SOCKETS.moves}$`),
+    path: new RegExp(`^${INTERNAL_SOCKETS[name]}$`),
     handle: async ({ accept }) => {
       const socket = await accept();
       socket.pause();

@@ -4,8 +4,8 @@ import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository
 import type { ReplicaOrder } from '@incus/drivers/storage/contract/replicas.js';
 import { receiveDocument, sendDocument } from '@incus/drivers/storage/transport/channel.js';
 import { clock } from '../../../core/clock.js';
-import { refusalAfterFailure, refusalOfTarget } from '../../../instances/migration/move/move-protocol.js';
-import { watchPeer } from '../../../instances/migration/move/peer-watch.js';
+import { refusalAfterFailure, refusalOfTarget } from '../../../instances/migration/ends/move-refusals.js';
+import { watchPeer } from '../../../instances/migration/ends/peer-watch.js';
 import type { Peers } from '../../../core/member/peers.js';
 import { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
 import type { Answer, Command, Greeting, Held } from './protocol.js';

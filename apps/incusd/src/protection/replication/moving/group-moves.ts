@@ -35,11 +35,7 @@ export class GroupMoves {
   /** @throws Fault. The instances then run where they were, unless it says otherwise. */
   move(caller: Caller | undefined, group: MovedGroup, target: NodeRecord, signal: AbortSignal): Promise<void> {
     const ids = group.ids.toSorted((a, b) => a - b);
-    return nested(
-      ids,
-      (id, inner) => this.runtime.moving(id, inner),
-      () => againAfterRename(this.store, ids, signal, () => this.moveNow(caller, group, target, signal)),
-    );
+    return this.stop.moving(ids, () => againAfterRename(this.store, ids, signal, () => this.moveNow(caller, group, target, signal)));
   }
 
   private async moveNow(caller: Caller | undefined, group: MovedGroup, target: NodeRecord, signal: AbortSignal): Promise<void> {

@@ -4,6 +4,7 @@ import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository
 import type { Caller } from '../../../core/access/caller.js';
 import { InstanceRuntime } from '../../../instances/core/instance-runtime.js';
 import { MoveChecks } from '../../../instances/migration/move/move-checks.js';
+import { MoveMemory } from '../../../instances/migration/move/move-memory.js';
 import type { MoveOptions, PlannedMove } from '../../../instances/migration/move/move-planner.js';
 import { MoveRestarts } from '../../../instances/migration/move/move-restarts.js';
 import { clock } from '../../../core/clock.js';
@@ -25,9 +26,15 @@ export class GroupStop {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(MoveChecks) private readonly checks: MoveChecks,
     @Inject(MoveRestarts) private readonly restarts: MoveRestarts,
+    @Inject(MoveMemory) private readonly memory: MoveMemory,
     @Inject(Handover) private readonly handover: Handover,
     @Inject(MovedVolumes) private readonly volumes: MovedVolumes,
   ) {}
+
+  /** Runs the whole move, with the starts on either member. @param ids In ascending order. */
+  moving(ids: readonly number[], move: () => Promise<void>): Promise<void> {
+    return nested(ids, (id, inner) => this.restarts.moving(id, inner), move);
+  }
 
   /** @throws Fault if the instance cannot move there now */
   async check(id: number, target: NodeRecord, options: MoveOptions): Promise<void> {
@@ -46,6 +53,7 @@ export class GroupStop {
     options: MoveOptions,
     onStop: (instance: InstanceRecord) => void,
   ): Promise<void> {
+    for (const id of ids) if (this.runtime.isRunning(id)) await this.memory.sendAhead(await this.checks.current(id), target, options);
     const opened: PlannedMove[] = [];
     let conclusion: Promise<boolean> | undefined;
     const conclude = (): Promise<boolean> => (conclusion ??= this.conclude(opened));

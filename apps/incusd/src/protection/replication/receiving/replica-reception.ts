@@ -5,11 +5,9 @@ import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js
 import { findReplica } from '@incus/db/repositories/replication/replicas.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { receiveDocument, sendDocument } from '@incus/drivers/storage/transport/channel.js';
-import type { UpgradeRoute } from '../../../core/http/upgrades.js';
-import { refusalOf } from '../../../instances/migration/move/move-protocol.js';
-import { INTERNAL_SOCKETS } from '../../../core/member/internal-calls.js';
+import { refusalOf } from '../../../instances/migration/ends/move-refusals.js';
 import { type Peers, PeersOf } from '../../../core/member/peers.js';
-import { watchPeer } from '../../../instances/migration/move/peer-watch.js';
+import { watchPeer } from '../../../instances/migration/ends/peer-watch.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
@@ -48,13 +46,3 @@ export class ReplicaReception {
     await this.sessions.run(row.id, greeting, channel, closed).finally(stopWatching);
   }
 }
-
-/** Only cluster members are admitted. */
-export const replicasRoute = (reception: ReplicaReception): UpgradeRoute => ({
-  path: new RegExp(`^${INTERNAL_SOCKETS.replicas}$`),
-  handle: async ({ accept }) => {
-    const socket = await accept();
-    socket.pause();
-    await reception.receive(socket);
-  },
-});

@@ -8,7 +8,7 @@ import { copyFile, lstat, readFile, writeFile } from '../../../host/lanes/files.
 import { killGroup, watchProgress } from '../../../host/programs/process-group.js';
 import { allEnded } from '../../../host/programs/all-ended.js';
 import { runOk, TRANSFER } from '../../../host/programs/process.js';
-import { cannotSave } from '../../capabilities/process-saving.js';
+import { cannotSave, noRoomToSave } from '../../capabilities/process-saving.js';
 import type { ContainerSpec } from '../../spec/instance-spec.js';
 import { applicationFilesOf } from '../application-files.js';
 import { cgroupsAtStart } from '../confinement-record.js';
@@ -92,7 +92,7 @@ async function explained(error: unknown, state: StateDirectory): Promise<unknown
     () => false,
     ({ code }: NodeJS.ErrnoException) => code === 'ENOSPC' || code === 'EDQUOT',
   );
-  return isFull ? cannotSave('its root disk has no room for it. Raise its size') : error;
+  return isFull ? noRoomToSave() : error;
 }
 
 /** A guest that CRIU has left half way is damaged, so it ends with a CRIU that hangs. */

@@ -76,7 +76,7 @@ export class ContainerRestore {
     return prepareStandIn(this.paths, input);
   }
 
-  /** Call it when the stand-in runs, and the mounts are still staged. The state is removed before the guest runs. */
+  /** Call it when the stand-in runs, and the mounts are still staged. The state loses its seal before the guest runs. */
   async resume(host: HostFacts, staged: ContainerSpec, signal: AbortSignal): Promise<void> {
     const standIn = await this.findStandIn(host);
     const config = await readFile(this.files.config, 'utf8');
@@ -193,7 +193,7 @@ export class ContainerRestore {
     if (program.application !== undefined) await startDhcpClient(this.paths.sidecarPath, applicationFilesOf(this.paths, key), init.pid);
     // A member that fences itself looks for the record only once.
     this.requireLease();
-    await this.saved.directory.remove();
+    await this.saved.directory.unseal();
     await rm(join(this.files.dir, MARK));
   }
 

@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { ifPresent } from '../../../host/files/if-present.js';
 import { readlink } from '../../../host/lanes/files.js';
 import { readKernelFile } from '../../../host/usage/usage-counters.js';
-import type { ContainerGroups } from '../../../host/kernel/cgroup.js';
+import { type ContainerGroups, readGroup } from '../../../host/kernel/cgroup.js';
+import type { GuestMemory } from '../../capabilities/process-saving.js';
 import { groupsBelow } from '../device-access.js';
 
 export interface GuestProcess {
@@ -34,6 +35,16 @@ export async function guestProcesses(groups: ContainerGroups): Promise<GuestProc
     .map(Number)
     .filter((pid) => depthOf(pid) > hostDepth)
     .map((pid) => ({ pid, parent: Number(statusOf(pid, 'PPid')), name: statusOf(pid, 'Name') ?? '' }));
+}
+
+export async function guestMemory(groups: ContainerGroups): Promise<GuestMemory | undefined> {
+  const legacy = groups.legacy.get('memory');
+  const figures = await readGroup(legacy ?? groups.unified, 'memory.stat');
+  if (figures === undefined) return undefined;
+  const counted = figures.matchAll(legacy === undefined ? /^(?:anon|shmem) (\d+)$/gm : /^total_(?:rss|shmem|swap) (\d+)$/gm);
+  const swapped = Number((await readGroup(groups.unified, 'memory.swap.current')) ?? 0);
+  const pids = (await guestProcesses(groups)).map(({ pid }) => pid);
+  return { pids, bytes: counted.reduce((sum, [, bytes]) => sum + Number(bytes), swapped) };
 }
 
 /** The commands of exec sessions. They do not descend from the first process, so CRIU would leave them out. */

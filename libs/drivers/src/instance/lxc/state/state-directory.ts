@@ -5,6 +5,7 @@
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import { atOnce } from '@incus/base/at-once.js';
 import { invalid } from '@incus/base/fault.js';
 import { STORED_FORMATS } from '@incus/base/stored-formats.js';
 import { ifPresent, isPresent } from '../../../host/files/if-present.js';
@@ -20,6 +21,9 @@ const [MANIFEST, IMAGES] = ['manifest.json', 'images'];
 /** Only the guest's own memory, which it could write anyway. Reading it would lengthen the pause of a move. */
 const PAGES = /^images\/pages-\d+\.img$/;
 const SEAL_BYTES = 32;
+/** A state has dozens of small files, and the container waits while they are read. */
+const READ_AT_ONCE = 16;
+const SMALL_BYTES = 256 * 1024;
 
 export interface Manifest {
   readonly version: number;
@@ -66,6 +70,11 @@ export class StateDirectory {
     return runStep(this.removal());
   }
 
+  /** Makes the state void, which takes less time than its removal. */
+  unseal(): Promise<void> {
+    return runStep(change.unlink(this.file(SEAL)));
+  }
+
   /** Call it when all other files are written. */
   async seal(manifest: Manifest): Promise<void> {
     // CRIU reads them as the container's root, through a descriptor. The parent directory keeps everybody else out.
@@ -99,8 +108,10 @@ export class StateDirectory {
     for (const directory of [this.path, this.images]) if ((await ifPresent(lstat(directory)))?.isDirectory() !== true) throw foreign();
     const own = (await readdir(this.path)).filter((name) => name !== SEAL && name !== IMAGES);
     const names = [...own, ...(await readdir(this.images)).map((name) => `${IMAGES}/${name}`)].sort();
+    const contents = new Map<string, number | string>();
+    await atOnce(names, READ_AT_ONCE, async (name) => void contents.set(name, await this.contentOf(name)));
     const hmac = createHmac('sha256', this.key);
-    for (const name of names) hmac.update(JSON.stringify([name, await this.contentOf(name)]));
+    for (const name of names) hmac.update(JSON.stringify([name, contents.get(name)]));
     return hmac.digest();
   }
 
@@ -109,7 +120,8 @@ export class StateDirectory {
     if (!found.isFile()) throw foreign();
     if (PAGES.test(name)) return found.size;
     const hash = createHash('sha256');
-    await pipeline(createReadStream(this.file(name)), hash);
+    if (found.size > SMALL_BYTES) await pipeline(createReadStream(this.file(name)), hash);
+    else hash.update(await readFile(this.file(name)));
     return hash.digest('hex');
   }
 }

@@ -1,0 +1,56 @@
+import { Inject, Injectable } from '@nestjs/common';
+import type { WebSocket } from 'ws';
+import { Fault, invalid } from '@incus/base/fault.js';
+import { receiveDocument, sendDocument } from '@incus/drivers/storage/transport/channel.js';
+import { type Peers, PeersOf } from '../../../core/member/peers.js';
+import { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
+import { StateTransits, type Transit } from '../../guest/state-transits.js';
+import { refusalOf } from '../ends/move-refusals.js';
+import { watchPeer } from '../ends/peer-watch.js';
+import { MemoryOfferSchema } from './memory-protocol.js';
+import { TransitEnds } from './transit-ends.js';
+
+/** The target's end of the connection that `memory-protocol.ts` describes. */
+@Injectable()
+export class MemoryReception {
+  constructor(
+    @PeersOf private readonly peers: Peers,
+    @Inject(StateTransits) private readonly transits: StateTransits,
+    @Inject(TransitEnds) private readonly ends: TransitEnds,
+  ) {}
+
+  /** The source logs an error. */
+  async receive(socket: WebSocket): Promise<void> {
+    const channel = new WebSocketChannel(socket);
+    const closed = new AbortController();
+    socket.once('close', () => closed.abort(new Fault('internal', 'The connection was closed')));
+    await this.serve(channel, closed.signal).catch((error: unknown) => Promise.allSettled([sendDocument(channel, refusalOf(error))]));
+    channel.close();
+  }
+
+  private async serve(channel: WebSocketChannel, closed: AbortSignal): Promise<void> {
+    const offer = MemoryOfferSchema.safeParse(await receiveDocument(channel)).data;
+    const sender = offer && this.peers.find(offer.sender);
+    if (offer === undefined || sender === undefined) throw invalid('Invalid offer of memory');
+    const transit = await this.transits.open(offer.instance, offer.token, 2 * offer.bytes);
+    const stopWatching = watchPeer(this.peers, sender, channel);
+    try {
+      transit.arrival = this.take(transit, channel, closed);
+      await transit.arrival;
+      await transit.area.dropAhead();
+      await sendDocument(channel, {});
+      // The source sends nothing more.
+      await Promise.allSettled([receiveDocument(channel)]);
+    } finally {
+      stopWatching();
+      void this.ends.end(transit);
+    }
+  }
+
+  private async take({ area }: Transit, channel: WebSocketChannel, closed: AbortSignal): Promise<void> {
+    await sendDocument(channel, {});
+    await area.receiveAhead(channel, closed);
+    await sendDocument(channel, {});
+    await area.receiveState(channel, closed);
+  }
+}
