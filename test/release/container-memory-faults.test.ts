@@ -1,5 +1,5 @@
 /** A move with the memory is never worse than a restart: whatever fails or is killed, the container ends up running, and only once. */
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
@@ -136,12 +136,19 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
       const { pid, dir } = pair.member(sides.target);
       return readdirSync(join(`/proc/${pid}/root`, dir, ...path));
     };
-    const expectAhead = (): void => expect(filesOnTarget('run', ...transitsOn(sides.target))).toEqual(['ahead']);
+    const expectAhead = (): void => expect(filesOnTarget('run', ...transitsOn(sides.target))).toContain('ahead');
     expect(await hook.heldAt('network-lock', move, expectAhead)).toBe(0);
     sides = { source: sides.target, target: sides.source };
     const expectTicket = (): void => expect(filesOnTarget('storage-pools/default/containers/app/state')).toHaveLength(1);
     expect(await hook.heldAt('pre-restore', move, expectTicket)).toBe(0);
     expect(await ask('echo $VALUE')).toBe(value);
+  });
+
+  test('resumes on the source if its state does not arrive', async () => {
+    const { pid, dir } = pair.member(sides.target);
+    const losePages = (): void => truncateSync(join(`/proc/${pid}/root`, dir, 'run', ...transitsOn(sides.target), 'ahead'));
+    expect(await hook.heldAt('network-lock', move, losePages)).not.toBe(0);
+    expect([cluster.serverOf('app'), await ask('echo $VALUE')]).toEqual([sides.source, value]);
   });
 
   test('takes a state that is much larger than its memory in its volume', async () => {
@@ -198,6 +205,22 @@ describeIf(process.getuid?.() === 0 && hasCriu(), 'needs root and CRIU')('a cont
       if (side === 'source' && STEPS.indexOf(step) >= STEPS.indexOf('pre-restore')) expect(await findValue()).toBe(value);
     },
   );
+
+  test('runs once if the source dies as soon as the move is committed, without that source', async () => {
+    const before = boots();
+    const moved = move();
+    await until(
+      () => existsSync(join(pair.member(sides.target).dir, 'storage-pools/default/containers/app')),
+      PATIENCE_MS,
+      'the commit',
+      1,
+    );
+    await pair.member(sides.source).crash();
+    await findValue();
+    await pair.member(sides.source).launch();
+    await moved;
+    await expectRunsOnce(before);
+  });
 
   /** These kills fall between the dump and the restore, where the last changes are sent and the rows change. */
   const DELAYS = Array.from(

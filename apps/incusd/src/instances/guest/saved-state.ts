@@ -169,15 +169,22 @@ export class SavedMemory {
     return handle;
   }
 
-  /** Replaces the ticket of a state with the state, if the volume has that ticket. After a failure the instance has no state. */
-  async storeInVolume(instance: InstanceRecord, transit: Transit): Promise<void> {
+  /** Whether the instance was saved into this transit, and has not started since. */
+  async hasTicket(instance: InstanceRecord, transit: Transit): Promise<boolean> {
+    if (!instance.stateful) return false;
     await this.volumes.reach(this.specs.volumeOf(instance));
+    return (await this.transits.namedIn(instance.id, fileOf(this.specs.known(instance)))) === transit;
+  }
+
+  /** Replaces the instance's ticket with its state. After a failure the instance has no state. */
+  async storeInVolume(instance: InstanceRecord, transit: Transit): Promise<void> {
     const spec = this.specs.known(instance);
-    if ((await this.transits.namedIn(instance.id, fileOf(spec))) !== transit) return;
+    await Promise.allSettled([transit.arrival]);
+    // The ticket of a state that has not arrived stays, because the source can still resume from its own copy.
+    if (!(await this.isComplete(spec, transit.area.state))) return;
     try {
-      await transit.arrival;
       await transit.area.copyTo(fileOf(spec));
-      await syncDisks(spec);
+      await syncDisks(await this.specs.complete(instance));
       await rm(join(fileOf(spec), transit.token));
     } catch (error) {
       await this.drop(instance, spec);

@@ -36,7 +36,7 @@ export class MemoryDepartures {
     @Log private readonly log: Log,
   ) {}
 
-  /** @param move The whole move, with the start on either member. It must not be called while holding the instance's lock. */
+  /** @param move The whole move, with the start on either member. */
   async during(id: number, move: () => Promise<void>): Promise<void> {
     const departure: Departure = {};
     this.departures.set(id, departure);
@@ -51,7 +51,8 @@ export class MemoryDepartures {
   /** Only its first call in a move sends. @returns Where to save the state. Undefined: it has to travel in the volume. */
   async sendAhead(instance: InstanceRecord, target: NodeRecord, signal: AbortSignal): Promise<Transit | undefined> {
     const departure = this.departures.get(instance.id);
-    if (departure === undefined || target.id === instance.nodeId) return undefined;
+    // In a second attempt of the move, the same ticket would name the first attempt's state on the target.
+    if (departure === undefined || departure.sent !== undefined || target.id === instance.nodeId) return undefined;
     if (departure.isTried !== true) {
       departure.isTried = true;
       await this.begin(departure, instance, target, signal).catch((error: unknown) => {
@@ -90,6 +91,6 @@ export class MemoryDepartures {
     if (!this.runtime.isRunning(id)) await sent;
     link?.abort();
     await sent;
-    await this.ends.end(transit);
+    void this.ends.end(transit);
   }
 }

@@ -2,13 +2,20 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { WebSocket } from 'ws';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { receiveDocument, sendDocument } from '@incus/drivers/storage/transport/channel.js';
+import { clock } from '../../../core/clock.js';
+import { Log } from '../../../core/log.js';
 import { type Peers, PeersOf } from '../../../core/member/peers.js';
 import { WebSocketChannel } from '../../../storage/migration/websocket-channel.js';
+import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { StateTransits, type Transit } from '../../guest/state-transits.js';
+import { MaintenancePower } from '../../lifecycle/maintenance-power.service.js';
 import { refusalOf } from '../ends/move-refusals.js';
 import { watchPeer } from '../ends/peer-watch.js';
 import { MemoryOfferSchema } from './memory-protocol.js';
 import { TransitEnds } from './transit-ends.js';
+
+/** Within this time a commit that was under way is applied, and a source that lives starts the container or takes it back. */
+const SOURCE_WAIT_MS = 5_000;
 
 /** The target's end of the connection that `memory-protocol.ts` describes. */
 @Injectable()
@@ -17,6 +24,9 @@ export class MemoryReception {
     @PeersOf private readonly peers: Peers,
     @Inject(StateTransits) private readonly transits: StateTransits,
     @Inject(TransitEnds) private readonly ends: TransitEnds,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
+    @Inject(MaintenancePower) private readonly power: MaintenancePower,
+    @Log private readonly log: Log,
   ) {}
 
   /** The source logs an error. */
@@ -43,8 +53,18 @@ export class MemoryReception {
       await Promise.allSettled([receiveDocument(channel)]);
     } finally {
       stopWatching();
-      void this.ends.end(transit);
+      void this.afterMove(transit);
     }
+  }
+
+  /** A source that dies after the commit asks for no start. Never rejects. */
+  private async afterMove(transit: Transit): Promise<void> {
+    if (!this.runtime.isRunning(transit.instanceId)) await clock.sleep(SOURCE_WAIT_MS);
+    const waiting = await this.ends.end(transit);
+    if (waiting?.config['volatile.last_state.power'] !== 'RUNNING') return;
+    await this.power
+      .startAgain(undefined, waiting, new AbortController().signal)
+      .catch((err: unknown) => this.log.error({ err, instance: waiting.name }, 'could not start a container that its source has left'));
   }
 
   private async take({ area }: Transit, channel: WebSocketChannel, closed: AbortSignal): Promise<void> {
