@@ -1,6 +1,7 @@
 import { createRequire } from 'node:module';
 import { setImmediate as turn } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
+import { libc } from '@incus/drivers/host/libc.js';
 import type { Log } from '../core/log.js';
 import { aligned, Loop } from '../core/loop.js';
 
@@ -88,5 +89,6 @@ export const v8Heap: Heap = {
       await turn();
       session.disconnect();
     }
+    libc().trimHeap();
   },
 };

@@ -47,6 +47,8 @@ export interface Libc {
   allocateAhead(fd: number, length: number, bytes: number): boolean;
   /** Whether a file of the kernel has signalled a change since this was last asked. */
   hasEvent(fd: number): boolean;
+  /** Returns the free pages in the middle of the C heap to the system. `free` returns only those at its end. */
+  trimHeap(): void;
 }
 
 const AF_UNIX = 1;
@@ -100,6 +102,7 @@ export function libc(): Libc {
     punchHole: (fd, at, bytes) => inThread(allocate, fd, FALLOC_FL_KEEP_SIZE | FALLOC_FL_PUNCH_HOLE, at, bytes),
     allocateAhead: (fd, length, bytes) => allocate(fd, FALLOC_FL_KEEP_SIZE, length, bytes) === 0,
     hasEvent: (fd) => poll(Int32Array.of(fd, endianness() === 'LE' ? POLLPRI : POLLPRI << 16), 1, 0) !== 0,
+    trimHeap: () => void self.func('malloc_trim', 'int', ['size_t'])(0),
     createCoreGroup: (pid) =>
       prctl(PR_SCHED_CORE, PR_SCHED_CORE_CREATE, pid, PR_SCHED_CORE_SCOPE_THREAD_GROUP, 0) === 0 ? 0 : koffi.errno(),
     exitNow: (status) => void exitNow(status),
