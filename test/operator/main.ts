@@ -24,6 +24,7 @@ const { values } = parseArgs({
     tenants: { type: 'string', default: '0.1' },
     stacks: { type: 'string', default: '0.15' },
     protected: { type: 'string', default: '0.1' },
+    saved: { type: 'string', default: '0' },
     singles: { type: 'string', default: '0.25' },
     upgrades: { type: 'string', default: '0' },
     round: { type: 'string' },
@@ -48,6 +49,7 @@ function numberOf(
     | 'tenants'
     | 'stacks'
     | 'protected'
+    | 'saved'
     | 'singles'
     | 'upgrades'
     | 'round'
@@ -64,6 +66,7 @@ if (unknown !== undefined) throw new Error(`Unknown kind of step "${unknown}": u
 const isChosen = (kind: string): boolean => !values.without.includes(kind) && (values.only.length === 0 || values.only.includes(kind));
 
 if (numberOf('upgrades', 1) > 0 && !values.real) throw new Error('--upgrades needs --real: the fake drivers of 0.4.0 run no Compose file');
+if (numberOf('saved', 1) > 0 && !values.real) throw new Error('--saved needs --real: the fake drivers save no memory');
 
 const stalls = numberOf('stalls', 1);
 const obstacle = stalls > 0 ? await whyNoStalls() : undefined;
@@ -98,6 +101,7 @@ const { steps, succeeded, findings } = await new Operator({
   tenants: numberOf('tenants', 1),
   stacks: numberOf('stacks', 1),
   protected: numberOf('protected', 1),
+  saved: numberOf('saved', 1),
   singles: numberOf('singles', 1),
   upgrades: numberOf('upgrades', 1),
   roundSteps: values.round === undefined ? undefined : Math.max(1, numberOf('round', 1e9)),

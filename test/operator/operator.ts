@@ -13,6 +13,7 @@ import type { State } from './world.js';
 import { isCut } from './cuts.js';
 import type { Beginning } from './protected/beginnings.js';
 import { type ProtectedOptions, ProtectedRound } from './protected/protected-round.js';
+import { SavedRound } from './saved/saved-round.js';
 import { StackRound } from './stacks/stack-round.js';
 import type { Host } from './steps/step.js';
 import { neverSucceeded, succeededKinds, type Try } from './tally.js';
@@ -33,7 +34,9 @@ export interface OperatorOptions extends Mix {
   readonly stacks?: number;
   /** The share of rounds that work on one protected stack. */
   readonly protected?: number;
-  /** The share of those that begin on a single server. */
+  /** The share of rounds that work on one container with its memory. They need real drivers and CRIU. */
+  readonly saved?: number;
+  /** The share of the protected rounds that begin on a single server. */
   readonly singles?: number;
   /** The share of those that begin on release 0.4.0. */
   readonly upgrades?: number;
@@ -55,7 +58,7 @@ export interface Summary {
 }
 
 /** These have a model of their own. */
-type SpecialRound = 'tenants' | 'stacks' | 'protected';
+type SpecialRound = 'tenants' | 'stacks' | 'protected' | 'saved';
 
 interface Round {
   readonly script: readonly Action[];
@@ -117,6 +120,7 @@ export class Operator {
   /** Not drawn from the round's own numbers, so that a seed gives the same commands with every share. */
   private specialRoundOf(seed: number, { hasRestic, isReal }: Host): SpecialRound | undefined {
     const { tenants = 0, stacks = 0 } = this.options;
+    if (new Seeded(seed ^ 0x5a7e).chance(this.options.saved ?? 0)) return 'saved';
     if (new Seeded(seed ^ 0x5eed).chance(this.options.protected ?? 0) && hasRestic && tenants < 1 && stacks < 1) return 'protected';
     const random = new Seeded(~seed);
     if (random.chance(tenants) && hasRestic && !isReal && stacks < 1) return 'tenants';
@@ -133,6 +137,7 @@ export class Operator {
     const rounds = {
       tenants: () => new TenantRound(cluster, random),
       stacks: () => new StackRound(cluster, random, this.options.kills),
+      saved: () => new SavedRound(cluster, random, this.options.kills),
       protected: () => new ProtectedRound(cluster, random, { ...beginning, signal, onStep }),
     };
     const round = rounds[name]();

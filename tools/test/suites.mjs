@@ -322,6 +322,7 @@ export const SUITES = [
   operator('fake', '--steps 1000'),
   operator('real', '--real --steps 300'),
   operator('upgraded', '--real --protected 1 --upgrades 1 --steps 60'),
+  { ...operator('saved', '--real --saved 1 --steps 150'), needs: [...HOST, 'CRIU'] },
 
   checkout('shallow-clone', '--from shallow-clone'),
   checkout('without-root', '--from tarball --no-root'),
