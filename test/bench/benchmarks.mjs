@@ -28,6 +28,7 @@ export const BENCHMARKS = /** @type {const} */ ([
     script: 'bench:fleet',
     measures: 'up to 50,000 instances and 32 members with every feature on, and the death of a member',
   },
+  { name: 'fleet-stock', script: 'bench:fleet -- --only stock', measures: 'three members with 5,000 instances, beside stock Incus 7.0.2' },
   {
     name: 'availability',
     script: 'bench:availability',

@@ -1,7 +1,7 @@
 /**
  * `npm run bench:fleet`: clusters with every feature on, at several sizes. Needs root.
  *
- *   --only PART,PART   runs these parts. The table also has the last results of the others
+ *   --only PART,PART   runs these parts. The table also has the last results of the others. `stock` runs only so, and has its own table
  *   --members COUNT    the size of the part `members`. Two cores hold about 38 daemons
  *   --keep DIRECTORY   leaves the fleets there, and uses those that it finds
  *   --hold             does not measure, but lets each fleet of instances or members run until Ctrl-C
@@ -20,7 +20,7 @@ import { type Figures, measureFleet, OPERATIONS, type OperationName } from './fl
 import { growPopulation, populate, populateJoiners, SMALLEST } from './fleet/population.js';
 import { fakePrograms, realPrograms, releasedCheckout, stockPrograms } from './fleet/programs.js';
 import { measureRealCluster } from './fleet/real-cluster.js';
-import { report } from './fleet/report.js';
+import { report, stockReport } from './fleet/report.js';
 import { conditionsWhenQuiet, writeResult } from './result-files.mjs';
 
 const ALL_OPERATIONS = Object.keys(OPERATIONS) as OperationName[];
@@ -43,9 +43,13 @@ const PARTS: { readonly [Name in Part]: () => Promise<Results[Name]> } = {
   stock: async () => ({ ours: await real('ours', realPrograms()), stock: await real('stock', stockPrograms()) }),
 };
 
+const TABLE_PARTS = Object.keys(PARTS)
+  .map(partNamed)
+  .filter((part) => part !== 'stock');
+
 const { values: flags } = parseArgs({
   options: {
-    only: { type: 'string', default: Object.keys(PARTS).join() },
+    only: { type: 'string', default: TABLE_PARTS.join() },
     members: { type: 'string', default: '32' },
     keep: { type: 'string' },
     hold: { type: 'boolean', default: false },
@@ -72,11 +76,16 @@ for (const part of parts) {
   }
 }
 rmSync(scratch, { recursive: true });
-const text = report(conditions ?? '');
-console.log(text);
-if (conditions !== undefined && process.exitCode !== 1 && Object.keys(PARTS).map(partNamed).every(kept)) writeResult('fleet', text);
+const besideStock = parts.includes('stock') ? kept('stock') : undefined;
+if (besideStock !== undefined) publish('fleet-stock', stockReport(besideStock, conditions ?? ''), true);
+if (parts.length === 0 || parts.some((part) => part !== 'stock')) publish('fleet', report(conditions ?? ''), TABLE_PARTS.every(kept));
 // An interrupted part may still wait for its daemons.
 process.exit();
+
+function publish(name: 'fleet' | 'fleet-stock', text: string, isComplete: boolean): void {
+  console.log(text);
+  if (conditions !== undefined && process.exitCode !== 1 && isComplete) writeResult(name, text);
+}
 
 function partNamed(name: string): Part {
   if (!Object.hasOwn(PARTS, name)) throw new Error(`Unknown part "${name}". Use one of ${Object.keys(PARTS).join(', ')}`);

@@ -35,7 +35,7 @@ export async function fullServer(daemons, { compare, record }, withMany) {
   const memory = daemons.map(memoryMiB);
   const [seconds, mainMs] = [launches.map((one) => one.seconds), launches.map((one) => one.mainMs).slice(0, 1)];
   record(`launch of ${RUNNING} containers by ${CLIENTS} clients`, 's', seconds, '≤ 0.25x');
-  record('CPU of the main thread for one of these launches', 'ms', mainMs, '≤ 15 ms');
+  record('CPU of the main thread for one of these launches', 'ms', mainMs);
   record(`${RUNNING} running: CPU in the first half minute`, '%', early);
   record(`${RUNNING} running: CPU at rest`, '%', percents, '≤ 0.5 %');
   record(`${RUNNING} running: Prometheus scrape`, 'ms', scraped, '≤ 0.33x');

@@ -301,11 +301,14 @@ async function lifeCycle(label, alias, rounds, targets) {
     `launch, ${label}`,
     'ms',
     rounds,
-    (daemon, round) =>
-      timed(async () => {
+    async (daemon, round) => {
+      // Otherwise it competes with the next spare copy, and with the other daemon's boot and unwritten files.
+      await untilQuiet();
+      return timed(async () => {
         await daemon.operation('POST', '/1.0/instances', { name: name(round), source: { type: 'image', alias } });
         await daemon.operation('PUT', `/1.0/instances/${name(round)}/state`, { action: 'start', timeout: -1 });
-      }),
+      });
+    },
     targets[0],
   );
   await compare(

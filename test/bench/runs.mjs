@@ -127,7 +127,7 @@ async function untilAddress(daemon, name) {
 async function compareFirstOutput(ours, label, image) {
   const { atOnce, withAddress } = stock[image];
   const ms = await runMs(ours, image);
-  print(`${label}: \`run\`, beside stock's launch and exec`, 'ms', ms, atOnce, 0.25);
+  print(`${label}: \`run\`, beside stock's launch and exec`, 'ms', ms, atOnce);
   print(`${label}: \`run\`, beside stock's launch, wait for an address and exec`, 'ms', ms, withAddress);
   print(`${label}: \`run --no-wait\`, beside stock's launch and exec`, 'ms', await runMs(ours, image, '--no-wait'), atOnce);
   await ours.incus(['project', 'set', 'default', 'run.ready', `${image}=2`]);

@@ -1,6 +1,7 @@
 /** The section of benchmarks.md, from the last result of each part. A part that has not run leaves dashes. */
-import { kept } from './kept-results.js';
+import { kept, type Results } from './kept-results.js';
 import type { Figures, OperationName } from './operations.js';
+import type { RealTimes } from './real-cluster.js';
 import { shown, table } from './tables.js';
 import { launchCosts, targetRows } from './targets.js';
 
@@ -39,11 +40,26 @@ Each of these clusters has only the instances of the dead member, and a healing 
 
 ${table(['Target at 50,000 instances', 'Measured', 'Limit', 'Result'], targetRows())}
 
-Beside stock Incus 7.0, three members have real drivers, a \`dir\` pool and 5,000 stopped instances. These two figures are elapsed times of each program's own client.
-
 ${memberTable()}
 
 The last column continues the straight line through the other two.`;
+}
+
+export function stockReport({ ours, stock }: Results['stock'], conditions: string): string {
+  const row = (title: string, figure: keyof RealTimes, target: string): string[] => [
+    title,
+    `${ours[figure].toFixed(0)} ms`,
+    `${stock[figure].toFixed(0)} ms`,
+    `${(ours[figure] / stock[figure]).toFixed(2)}x`,
+    target,
+  ];
+  const rows = [row('launch, BusyBox', 'launchMs', '≤ 0.4x'), row('client: incus list', 'listMs', '≤ 0.2x')];
+  return `## A fleet beside stock Incus
+
+Written by \`npm run bench:fleet -- --only stock\`: our cluster and one of stock Incus 7.0.2, one after the other, medians. ${conditions}
+Each has three members with real drivers, a \`dir\` pool and 5,000 stopped instances. The figures are elapsed times of each program's own client.
+
+${table(['What', 'Ours', 'Stock', 'Ratio', 'Target'], rows)}`;
 }
 
 function costTable(): string {

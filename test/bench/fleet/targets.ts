@@ -29,7 +29,6 @@ export function targetRows(): string[][] {
   const growth = (base: Figures | undefined, name: OperationName, ...members: number[]): number =>
     Math.max(...members.map((member) => ratio(cpuOf(large, name, member), cpuOf(base, name, member))));
   const perInstance = (part: 'death-500' | 'death-2000'): number => ratio(kept(part)?.cpuMs, kept(part)?.instances);
-  const real = kept('stock');
   return [
     row('A change on its member, against 100', growth(small, 'change', 2), 2),
     row('A change on the other members, against 100', growth(small, 'change', 1, 3), 2),
@@ -45,7 +44,5 @@ export function targetRows(): string[][] {
     row('The longest block in any of these, against 100', ratio(longestBlock(large), longestBlock(small)), 2),
     row('The first of 2,000 instances runs again, against 4', ratio(kept('death-2000')?.firstMs, kept('death-4')?.firstMs), 1.5),
     row('CPU time for each of 2,000 instances, against 500', ratio(perInstance('death-2000'), perInstance('death-500')), 1.2),
-    row(`A real launch, against stock (${shown(real?.stock.launchMs)} ms)`, ratio(real?.ours.launchMs, real?.stock.launchMs), 0.4),
-    row(`A list of 5,000, against stock (${shown(real?.stock.listMs)} ms)`, ratio(real?.ours.listMs, real?.stock.listMs), 0.2),
   ];
 }
