@@ -86,6 +86,19 @@ test('a restricted project may have a tmpfs, unless it blocks disks', () => {
   expect(incus.refused('project set tenant restricted.devices.disk=block')).toContain('Disk devices are forbidden');
 });
 
+test.each([true, false])('volumes fit the running container after security.privileged=%s is reversed', (privileged) => {
+  for (const name of ['early', 'late']) incus.ok(`storage volume create dir ${name}-${privileged}`);
+  incus.ok(`config set c security.privileged=${privileged}`);
+  incus.ok(`config device add c early disk pool=dir source=early-${privileged} path=/early`);
+  incus.ok('start c');
+  incus.ok(`config set c security.privileged=${!privileged}`);
+  incus.ok(`config device add c late disk pool=dir source=late-${privileged} path=/late`);
+  const owners = 'touch /early/file /late/file; stat -c %u /early/file /late/file';
+  expect(guest(owners)).toBe('0\n0');
+  incus.ok('restart --force c');
+  expect(guest(owners)).toBe('0\n0');
+});
+
 test('initial.copy fills an empty volume once, and again after a rebuild', () => {
   incus.ok('storage volume create dir once');
   incus.ok('config device add c a disk pool=dir source=once path=/srv/app initial.copy=true');

@@ -103,7 +103,8 @@ async function sourceWords(mount: CheckedMount, { idmap, pid }: Receiver): Promi
   const options = optionsOf(mount);
   const [directory, path] = made?.kind === 'part' ? [made.directory, made.path] : [source, ''];
   const isAuto = mount.shiftsIfPossible === true && options.idmap === undefined && idmap.length > 0;
-  const ofContainer = idmap.length > 0 && (isAuto || options.idmap === 'container');
+  const hasIdMap = idmap.length > 0 || (pid !== undefined && mount.idmapped);
+  const ofContainer = hasIdMap && (isAuto || options.idmap === 'container');
   const userns = ofContainer ? String(pid ?? 'maps') : options.idmap?.startsWith('/') === true ? options.idmap : '';
   const below = isAuto && options.isRecursive ? await mountPointsIn(await realpath(join(directory, path))) : [];
   // The container may share the mount with its own services. Nothing goes back to the host.

@@ -29,13 +29,16 @@ export class ContainerDisks {
   /** @throws Fault naming the device */
   async addTo(spec: ContainerSpec, instance: InstanceRecord, applied?: ContainerSpec): Promise<ContainerSpec> {
     const { volumePath, idmap } = spec;
+    // A change of `security.privileged` waits for the next start.
+    const running = applied && instance.config['volatile.idmap.current'];
+    const hasIdMap = running === undefined ? idmap.length > 0 : running !== '[]';
     const mounts = [...spec.mounts];
     const limited = [...blockNodeLimits(spec, instance), { path: volumePath, limits: limitsOf(rootDisk(instance.expandedDevices)[1]) }];
     for (const [name, device] of attachedDisks(instance.expandedDevices)) {
       const mount = (await this.rendered.kept(applied?.mounts, [name, device])) ?? (await this.mount(spec, instance, name, device));
       if (mount === undefined) continue;
       // A privileged container has no ID map, and LXC refuses an idmapped mount without one.
-      mounts.push(this.rendered.note({ ...mount, idmapped: mount.idmapped && idmap.length > 0 }, [name, device], pathOf(mount)));
+      mounts.push(this.rendered.note({ ...mount, idmapped: mount.idmapped && hasIdMap }, [name, device], pathOf(mount)));
       limited.push({ path: pathOf(mount), limits: limitsOf(device) });
     }
     const isLimited = ({ limits }: (typeof limited)[number]): boolean => Object.keys(limits).length > 0;
