@@ -76,8 +76,9 @@ test.each(RELEASES)(
   (released) => {
     const ungated = Object.entries(INTERNAL_CALLS).filter(([name]) => (NEWER_CALLS[name as CallName] ?? 0) <= released.schema);
     expect(ungated.map(([, { method, path }]) => `${method} ${path}`).sort()).toEqual(released.calls);
-    // Only an instance with a gated key, or a gated move, has replicas.
-    expect(Object.values(INTERNAL_SOCKETS)).toEqual([...new Set([...released.sockets, INTERNAL_SOCKETS.replicas])]);
+    // Only an instance with a gated key, or a gated move, has replicas. A move asks the gate before it sends a container's memory.
+    const gated = [INTERNAL_SOCKETS.replicas, INTERNAL_SOCKETS.memory];
+    expect(new Set(Object.values(INTERNAL_SOCKETS))).toEqual(new Set([...released.sockets, ...gated]));
   },
 );
 
