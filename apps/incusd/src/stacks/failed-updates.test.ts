@@ -164,7 +164,11 @@ test('a service that a changed one needs does not wait', async () => {
 });
 
 test('the services in front of restored data are gated for the trial, and no longer after a failure or a success', async () => {
-  const gated = (): string[] => slice.store.readNow(listGatedInstances).map(({ instance }) => instance.name);
+  const gated = (): string[] =>
+    slice.store
+      .readNow(listGatedInstances)
+      .map(({ instance }) => instance.name)
+      .sort();
   await deploy();
   expect(await notesOf({ worker: { config: NEW } })).toContain('forwards of worker take no requests');
   expect(await notesOf({ web: { config: { ...SERVICES.web.config, ...NEW } } })).not.toContain('take no requests');
