@@ -114,6 +114,7 @@ const NO_WALKERS: Readonly<Record<string, string>> = {
   'lane-files.c': "makes the daemon's own file calls",
   'sandbox.c': 'changes owners in the mounts of its own sandbox',
   'sftp-requests.c': 'runs inside the instance',
+  'state-stream.c': 'lists the images that CRIU wrote, which no guest can reach',
   'sysctls.c': 'lists /proc/sys',
 };
 
