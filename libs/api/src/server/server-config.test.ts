@@ -51,14 +51,13 @@ describe('server configuration', () => {
     expect(() => validateServerConfig({ 'images.compression_algorithm': 'lzo' }, { compressionError })).toThrow('not installed');
   });
 
-  test('what is stored: normal booleans, nothing that equals its default', () => {
+  test('what is stored: normal booleans, also a value that equals its default, and no empty one', () => {
     const current = { 'core.https_address': ':8443', 'user.a': 'b' };
     const changes = { 'core.metrics_authentication': 'off', 'core.shutdown_timeout': '5', 'user.a': '', 'core.syslog_socket': 'no' };
-    expect(applyServerConfig(current, changes, 'patch')).toEqual({
-      'core.https_address': ':8443',
-      'core.metrics_authentication': 'false',
-    });
-    expect(applyServerConfig(current, changes, 'replace')).toEqual({ 'core.metrics_authentication': 'false' });
+    const stored = { 'core.metrics_authentication': 'false', 'core.shutdown_timeout': '5', 'core.syslog_socket': 'false' };
+    expect(applyServerConfig(current, changes, 'patch')).toEqual({ 'core.https_address': ':8443', ...stored });
+    expect(applyServerConfig(current, changes, 'replace')).toEqual(stored);
+    expect(applyServerConfig(stored, { 'core.syslog_socket': '' }, 'patch')).not.toHaveProperty(['core.syslog_socket']);
   });
 
   test('local keys stay on the member', () => {

@@ -61,15 +61,15 @@ export function hostsToResolve(changes: Readonly<ConfigMap>): { readonly key: st
 }
 
 /**
- * The stored configuration after a PUT (`replace`) or a PATCH, in the form it is stored and shown: booleans as `true` or `false`,
- * and nothing that equals its default.
+ * The stored configuration after a PUT (`replace`) or a PATCH, in the form it is stored and shown: booleans as `true` or `false`.
+ * A value that equals its default is kept, because a client such as Terraform compares what it has set with what it reads.
  */
 export function applyServerConfig(current: Readonly<ConfigMap>, changes: Readonly<ConfigMap>, mode: 'replace' | 'patch'): ConfigMap {
   const merged: ConfigMap = mode === 'patch' ? { ...current, ...changes } : { ...changes };
   const result: ConfigMap = {};
   for (const key of Object.keys(merged).sort()) {
-    const value = normalize(key, merged[key] ?? '');
-    if (value !== '' && value !== normalize(key, serverConfigDefault(key))) result[key] = value;
+    const value = merged[key] ?? '';
+    if (value !== '') result[key] = serverConfigKey(key)?.type === 'bool' ? String(isTrue(value)) : value;
   }
   return result;
 }
@@ -80,8 +80,6 @@ export function splitServerConfig(config: Readonly<ConfigMap>): { readonly local
   for (const [key, value] of Object.entries(config)) parts[serverConfigKey(key)?.scope ?? 'global'][key] = value;
   return parts;
 }
-
-export const serverConfigDefault = (key: string): string => serverConfigKey(key)?.default ?? '';
 
 /** Effective values: what is stored, else the default. */
 export class ServerConfigValues {
@@ -120,9 +118,3 @@ function keyError(key: string, value: string, host: ServerConfigHost): string | 
 /** Letters, digits and punctuation; also the empty name. */
 const USER_KEY = /^[\p{L}\p{Nd}\p{P}]*$/u;
 const BOOLEANS: ReadonlySet<string> = new Set(['true', 'false', '1', '0', 'yes', 'no', 'on', 'off']);
-
-function normalize(key: string, value: string): string {
-  if (serverConfigKey(key)?.type !== 'bool') return value;
-  if (value === '') return serverConfigDefault(key) || 'false';
-  return isTrue(value) ? 'true' : 'false';
-}
