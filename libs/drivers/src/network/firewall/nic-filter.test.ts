@@ -2,6 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { allowedNets, nicFilterClearRuleset, nicFilterRuleset, wantsFilter } from './nic-filter.js';
 
 const nic = { instanceKey: 'proj_web1', device: 'eth0', hostName: 'veth1234', hwaddr: '10:66:6A:00:00:0A', acl: undefined };
+const DHCP_REQUEST = 'ip saddr 0.0.0.0 ip daddr 255.255.255.255 udp dport 67 accept';
 
 describe('NIC filter', () => {
   test('MAC only', () => {
@@ -17,7 +18,7 @@ describe('NIC filter', () => {
   chain fwd.proj_web1.eth0 {`);
   });
 
-  test('addresses: the MAC is filtered too, DHCP to the host stays possible, other protocols do not', () => {
+  test('addresses: the MAC is filtered too, DHCP stays possible, other protocols do not', () => {
     const script = nicFilterRuleset({ ...nic, macFiltering: false, ipv4: ['10.1.2.9/32'], ipv6: ['fd42::9/128'] });
     const [, toHost = '', forwarded = ''] = /chain in\.[^{]*\{(.*?)\}\n {2}chain fwd\.[^{]*\{(.*)\}\n\}/s.exec(script) ?? [];
     for (const rules of [toHost, forwarded]) {
@@ -26,9 +27,21 @@ describe('NIC filter', () => {
       expect(rules).toContain('icmpv6 type 136 @nh,384,128 != 0xfd420000000000000000000000000009 drop');
       expect(rules).toContain('ip6 saddr != { fd42::9 } drop');
       expect(rules).toContain('ether type != {arp, ip, ip6} drop');
+      expect(rules).toContain(DHCP_REQUEST);
     }
-    expect(toHost).toContain('udp dport 67 accept');
-    expect(forwarded).not.toContain('accept;\n    iifname "veth1234" ether type ip ip saddr 0.0.0.0');
+  });
+
+  test('a NIC with ACLs cannot reach its neighbours by a DHCP request', () => {
+    const script = nicFilterRuleset({
+      ...nic,
+      macFiltering: false,
+      ipv4: ['10.1.2.9/32'],
+      ipv6: undefined,
+      acl: { rules: [], defaults: [] },
+    });
+    const [toHost, others] = script.split('  chain fwd.');
+    expect(toHost).toContain(DHCP_REQUEST);
+    expect(others).not.toContain(DHCP_REQUEST);
   });
 
   test('a protocol without addresses is blocked whole', () => {

@@ -125,12 +125,12 @@ function macRules(from: string, hwaddr: string): string[] {
   ];
 }
 
-function ipv4Rules(from: string, texts: readonly string[], toHost: boolean): string[] {
+function ipv4Rules(from: string, texts: readonly string[], passesDhcp: boolean): string[] {
   const nets = texts.map((text) => netOf(text, 4));
   if (nets.length === 0) return [`${from} ether type arp drop`, `${from} ether type ip drop`];
   const request = `${from} ether type ip ip saddr 0.0.0.0 ip daddr 255.255.255.255 udp dport 67 accept`;
   return [
-    ...(toHost ? [request] : []),
+    ...(passesDhcp ? [request] : []),
     `${from} ether type arp arp saddr ip != ${setOf(nets)} drop`,
     `${from} ether type ip ip saddr != ${setOf(nets)} drop`,
   ];
@@ -158,9 +158,11 @@ function rules(filter: NicFilter, hwaddr: string, toHost: boolean): string[] {
   const byAddress = (ipv4 ?? []).length + (ipv6 ?? []).length > 0;
   // Filtering addresses without filtering the MAC would let a guest answer for its neighbours.
   const byMac = filter.macFiltering || ipv4 !== undefined || ipv6 !== undefined;
+  // The DHCP server may be elsewhere on the bridge. An accepted request skips all later rules, so a restricted NIC may only ask the host.
+  const passesDhcp = toHost || (filter.acl === undefined && filter.egress === undefined);
   return [
     ...(byMac ? macRules(from, hwaddr) : []),
-    ...(ipv4 === undefined ? [] : ipv4Rules(from, ipv4, toHost)),
+    ...(ipv4 === undefined ? [] : ipv4Rules(from, ipv4, passesDhcp)),
     ...(ipv6 === undefined ? [] : ipv6Rules(from, ipv6, toHost)),
     ...(byAddress ? [`${from} ether type != {arp, ip, ip6} drop`] : []),
   ];
