@@ -1,8 +1,11 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { type DaemonPlace, startDaemon, startPersistently, until } from './daemon-place.js';
+import { type DaemonPlace, startDaemon, startPersistently, stopDaemon, until } from './daemon-place.js';
 
 let folder = '';
 beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'incus-place-'))));
@@ -33,4 +36,24 @@ test('a daemon that exits during its start gets three attempts', async () => {
   const place = { ...silentDaemon(), argv: ['sh', '-c', 'echo no leader; exit 1'] };
   await expect(startPersistently(place, join(folder, 'out'), (line) => told.push(line), undefined)).rejects.toThrow('no leader');
   expect(told).toEqual(Array.from({ length: 2 }, () => expect.stringMatching(/Starting it again.*no leader/)));
+});
+
+test('a daemon that closes the connection of its shutdown before it ends counts as stopped', async () => {
+  const place = silentDaemon();
+  const daemon = spawn('sh', ['-c', 'read line; sleep 0.3']);
+  const server = createServer((request, response) => {
+    if (request.method === 'GET') {
+      response.end(JSON.stringify({ type: 'sync', status_code: 200, metadata: { environment: { server_pid: daemon.pid } } }));
+      return;
+    }
+    request.socket.destroy();
+    daemon.stdin.end();
+  });
+  await once(server.listen(place.socket), 'listening');
+  try {
+    await expect(stopDaemon(place)).resolves.toBeUndefined();
+  } finally {
+    daemon.kill();
+    server.close();
+  }
 });

@@ -2,7 +2,9 @@ import { existsSync, readdirSync, readFileSync, readlinkSync, realpathSync } fro
 import { isAbsolute, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Fault, messageOf } from '@incus/base/fault.js';
+import { ConnectError } from '@incus/client/api-error.js';
 import { IncusClient } from '@incus/client/incus-client.js';
+import { isLostConnection } from '@incus/client/lost-connection.js';
 import { UnixTransport } from '@incus/client/unix-transport.js';
 import { inspectProcess, isRunning, signalProcess, startDetached } from '@incus/drivers/host/kernel/detached.js';
 import { run, runOk } from '@incus/drivers/host/programs/process.js';
@@ -68,8 +70,8 @@ export async function stopDaemon(place: DaemonPlace): Promise<void> {
   await clientOf(place)
     .raw('PUT', '/internal/shutdown')
     .catch((error: unknown) => {
-      // It may end before it has answered.
-      if (inspectProcess(pid) !== undefined) throw error;
+      // It may close its connections without an answer, and end a moment later.
+      if (!(error instanceof ConnectError && isLostConnection(error.cause)) && inspectProcess(pid) !== undefined) throw error;
     });
   await until(() => inspectProcess(pid) === undefined, STOP_MS, 'The daemon did not stop');
   if (place.snap !== '') await runOk(['snap', 'stop', '--disable', place.snap], { timeoutMs: STOP_MS });
