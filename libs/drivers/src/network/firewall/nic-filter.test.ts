@@ -18,14 +18,16 @@ describe('NIC filter', () => {
   chain fwd.proj_web1.eth0 {`);
   });
 
-  test('addresses: the MAC is filtered too, DHCP stays possible, other protocols do not', () => {
+  test('addresses: the MAC is filtered too, DHCP and the own link-local address stay possible, other protocols do not', () => {
     const script = nicFilterRuleset({ ...nic, macFiltering: false, ipv4: ['10.1.2.9/32'], ipv6: ['fd42::9/128'] });
     const [, toHost = '', forwarded = ''] = /chain in\.[^{]*\{(.*?)\}\n {2}chain fwd\.[^{]*\{(.*)\}\n\}/s.exec(script) ?? [];
     for (const rules of [toHost, forwarded]) {
       expect(rules).toContain('ether saddr != 10:66:6a:00:00:0a drop');
       expect(rules).toContain('arp saddr ip != { 10.1.2.9 } drop');
-      expect(rules).toContain('icmpv6 type 136 @nh,384,128 != 0xfd420000000000000000000000000009 drop');
-      expect(rules).toContain('ip6 saddr != { fd42::9 } drop');
+      expect(rules).toContain(
+        '136 @nh,384,128 != 0xfd420000000000000000000000000009 @nh,384,128 != 0xfe8000000000000012666afffe00000a drop',
+      );
+      expect(rules).toContain('ip6 saddr != { fd42::9, fe80::1266:6aff:fe00:a } drop');
       expect(rules).toContain('ether type != {arp, ip, ip6} drop');
       expect(rules).toContain(DHCP_REQUEST);
     }

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { faultFrom, invalid } from '@incus/base/fault.js';
 import { isTrue, listItems } from '@incus/api/values/go-text.js';
 import { type AclDirection, aclLines, type AclPolicy, type AclRule } from './acl-rules.js';
-import { formatCidr, formatIp, MAC, networkOf, parseCidr, type IpInterface } from '../addresses/ip-address.js';
+import { eui64Address, formatCidr, formatIp, MAC, networkOf, parseCidr, type IpInterface } from '../addresses/ip-address.js';
 import { chain, dropChains, NFT_TABLE } from './nft-network.js';
 import { ownRules } from './own-rules.js';
 import type { NicEgress } from '../config/egress-spec.js';
@@ -136,9 +136,15 @@ function ipv4Rules(from: string, texts: readonly string[], passesDhcp: boolean):
   ];
 }
 
-function ipv6Rules(from: string, texts: readonly string[], toHost: boolean): string[] {
-  const nets = texts.map((text) => netOf(text, 6));
-  if (nets.length === 0) return [`${from} ether type ip6 drop`];
+/** The link-local address that follows from the MAC. Neighbour discovery and DHCPv6 use it. */
+function linkLocalOf(hwaddr: string): IpInterface[] {
+  const address = eui64Address(netOf('fe80::/64', 6), hwaddr);
+  return address === undefined ? [] : [{ address, prefix: 128 }];
+}
+
+function ipv6Rules(from: string, texts: readonly string[], hwaddr: string, toHost: boolean): string[] {
+  if (texts.length === 0) return [`${from} ether type ip6 drop`];
+  const nets = [...texts.map((text) => netOf(text, 6)), ...linkLocalOf(hwaddr)];
   const requests = [
     `${from} ether type ip6 ip6 saddr fe80::/10 ip6 daddr ff02::1:2 udp dport 547 accept`,
     `${from} ether type ip6 ip6 saddr fe80::/10 ip6 daddr ff02::2 icmpv6 type 133 accept`,
@@ -163,7 +169,7 @@ function rules(filter: NicFilter, hwaddr: string, toHost: boolean): string[] {
   return [
     ...(byMac ? macRules(from, hwaddr) : []),
     ...(ipv4 === undefined ? [] : ipv4Rules(from, ipv4, passesDhcp)),
-    ...(ipv6 === undefined ? [] : ipv6Rules(from, ipv6, toHost)),
+    ...(ipv6 === undefined ? [] : ipv6Rules(from, ipv6, hwaddr, toHost)),
     ...(byAddress ? [`${from} ether type != {arp, ip, ip6} drop`] : []),
   ];
 }
