@@ -141,8 +141,9 @@ withBrowser('routes on a floating address', () => {
     const host = await holder();
     const program = await host.run('sh', '-c', 'command -v haproxy');
     // Each host has its own mounts and processes.
-    await host.run('sh', '-ec', 'mount --bind /bin/false "$0"; kill -KILL $(grep -lx haproxy /proc/[0-9]*/comm | cut -d/ -f3)', program);
+    await host.run('mount', '--bind', '/bin/false', program);
     try {
+      await host.run('pkill', '-KILL', '--exact', 'haproxy');
       const elsewhere = host === site.hosts[0] ? 'blog' : 'shop';
       await eventually(async () => expect(await site.fetch(elsewhere, 1)).toBe(`${elsewhere} ${CLIENT}`));
       expect((await holder()).name).not.toBe(host.name);
