@@ -237,12 +237,16 @@ export const SUITES = [
     'released daemons',
   ),
   slow('release/compose-upgrade', release('compose-upgrade.'), [...INSTANCES, ...CLIENTS, ...daemon('stacks/apply/')], 'released daemons'),
-  slow(
-    'release/upgrades',
-    release('cluster-upgrade. upgrade-from-'),
-    [...CLUSTER, ...BACKUPS, ...daemon('protection/replication/')],
-    'released daemons',
-  ),
+  {
+    ...slow(
+      'release/upgrades',
+      release('cluster-upgrade. upgrade-from-'),
+      [...CLUSTER, ...BACKUPS, ...daemon('protection/replication/')],
+      'released daemons',
+    ),
+    // As for system/upgrade: a starved daemon starts later than its clients wait.
+    cores: 'all',
+  },
   slow(
     'release/stack-data',
     release('relative-directories. stack-backups. stack-data. stack-postgres. stack-series.'),
