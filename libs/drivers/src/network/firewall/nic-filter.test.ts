@@ -25,7 +25,7 @@ describe('NIC filter', () => {
       expect(rules).toContain('ether saddr != 10:66:6a:00:00:0a drop');
       expect(rules).toContain('arp saddr ip != { 10.1.2.9 } drop');
       expect(rules).toContain(
-        '136 @nh,384,128 != 0xfd420000000000000000000000000009 @nh,384,128 != 0xfe8000000000000012666afffe00000a drop',
+        'icmpv6 type 136 @nh,384,128 != 0xfd420000000000000000000000000009 @nh,384,128 != 0xfe8000000000000012666afffe00000a drop',
       );
       expect(rules).toContain('ip6 saddr != { fd42::9, fe80::1266:6aff:fe00:a } drop');
       expect(rules).toContain('ether type != {arp, ip, ip6} drop');
