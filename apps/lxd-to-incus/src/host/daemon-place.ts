@@ -71,7 +71,8 @@ export async function stopDaemon(place: DaemonPlace): Promise<void> {
     .raw('PUT', '/internal/shutdown')
     .catch((error: unknown) => {
       // It may close its connections without an answer, and end a moment later.
-      if (!(error instanceof ConnectError && isLostConnection(error.cause)) && inspectProcess(pid) !== undefined) throw error;
+      if (error instanceof ConnectError && isLostConnection(error.cause)) return;
+      if (inspectProcess(pid) !== undefined) throw error;
     });
   await until(() => inspectProcess(pid) === undefined, STOP_MS, 'The daemon did not stop');
   if (place.snap !== '') await runOk(['snap', 'stop', '--disable', place.snap], { timeoutMs: STOP_MS });
