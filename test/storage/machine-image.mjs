@@ -22,8 +22,8 @@ const RELEASE = 'bookworm';
 const SUITES = [RELEASE, `${RELEASE}-backports`];
 const ZFS = ['zfsutils-linux', 'libzfs6linux', 'libzpool6linux', 'libnvpair3linux', 'libuutil3linux'];
 const BASE = ['e2fsprogs', 'kmod', 'busybox-static'];
-/** The suite of storage drivers runs on this host's Node, whose makers' builds need it. */
-const FOR_NODE = 'libatomic1';
+/** For the suite of storage drivers. It runs on this host's Node, whose makers' builds need `libatomic1`. */
+const FOR_DRIVERS = ['lvm2', 'thin-provisioning-tools', 'btrfs-progs', 'xfsprogs', 'libatomic1'];
 /** For virtual machines in this one, also those of a stock server. */
 const MACHINES = ['qemu-system-x86', 'qemu-utils', 'ovmf', 'seabios', 'genisoimage', 'libuv1'];
 /**
@@ -33,22 +33,11 @@ const MACHINES = ['qemu-system-x86', 'qemu-utils', 'ovmf', 'seabios', 'genisoima
 const KINDS = {
   storage: {
     ...{ recipe: 3, kernel: 'cloud-amd64', hasZfs: true },
-    packages: ['lvm2', 'thin-provisioning-tools', 'btrfs-progs', 'xfsprogs', FOR_NODE, ...MACHINES, ...BASE],
+    packages: [...FOR_DRIVERS, ...MACHINES, ...BASE],
   },
   shared: {
     ...{ recipe: 3, kernel: 'cloud-amd64', hasZfs: false },
-    packages: [
-      'ceph-common',
-      'lvm2',
-      'lvm2-lockd',
-      'sanlock',
-      'thin-provisioning-tools',
-      'btrfs-progs',
-      'xfsprogs',
-      FOR_NODE,
-      ...MACHINES,
-      ...BASE,
-    ],
+    packages: ['ceph-common', 'lvm2-lockd', 'sanlock', ...FOR_DRIVERS, ...MACHINES, ...BASE],
   },
   // The kernel for clouds has no USB.
   devices: {
