@@ -114,6 +114,20 @@ tests:
       - { eval_time: 4m, alertname: IncusMemberDown, exp_alerts: [] }
       - { eval_time: 3m, alertname: IncusNoLeader, exp_alerts: [] }
 
+  - name: a member that is busy when it is first scraped alerts nobody
+    interval: 15s
+    input_series:
+      - { series: 'incus_event_loop_delay_seconds{instance="a"}', values: "2x1 0.02x40" }
+    promql_expr_test:
+      - { expr: 'count_over_time(ALERTS{alertstate="firing"}[10m])', eval_time: 9m, exp_samples: [] }
+
+  - name: a member that is too busy for some scrapes still raises its alert
+    interval: 1m
+    input_series:
+      - { series: 'incus_event_loop_delay_seconds{instance="a"}', values: "2 stale 2 stale 2 stale" }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertname="IncusEventLoopLate",alertstate="firing"})', eval_time: 5m, exp_samples: [{ value: 1 }] }
+
   - name: healthy members, pools and schedules raise no alert
     interval: 1m
     input_series:

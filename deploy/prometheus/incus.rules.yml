@@ -113,7 +113,9 @@ groups:
         annotations:
           summary: "one in a hundred requests to {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
       - alert: IncusEventLoopLate
-        expr: min_over_time(incus_event_loop_delay_seconds[5m]) > 1
+        # The range bridges scrapes that time out. The first sample of a member, which may be starting, does not suffice.
+        expr: min_over_time(incus_event_loop_delay_seconds[2m]) > 1
+        for: 3m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is too busy to answer"
