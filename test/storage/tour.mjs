@@ -141,8 +141,10 @@ export async function vsockInMachine() {
   const boot = await mkdtemp(join(tmpdir(), 'incus-ts-boot-'));
   try {
     const packed = await readFile(kernel);
-    const input = packed.subarray(packed.indexOf(XZ_MAGIC));
-    await writeFile(join(boot, 'vmlinux'), execFileSync('xz', ['-dc', '--single-stream'], { input, maxBuffer: 1 << 28 }));
+    // Not through a pipe: xz closes it at the end of the stream, before the rest of the kernel's file.
+    await writeFile(join(boot, 'vmlinux.xz'), packed.subarray(packed.indexOf(XZ_MAGIC)));
+    execFileSync('xz', ['--decompress', '--single-stream', join(boot, 'vmlinux.xz')]);
+    await rm(join(boot, 'vmlinux.xz'), { force: true });
     await writeFile(join(boot, 'initrd'), gunzipSync(await readFile(initrd)));
     return await inMachine('vsock.sh', '', {
       ...LEAN,
