@@ -89,15 +89,17 @@ export const CONTENT_STEPS: Record<string, StepKind> = {
     route: `POST ${INSTANCE}/exec`,
     laterRoutes: [`DELETE ${INSTANCE}/logs/exec-output/{file}`],
     choose(choice) {
-      const target = anInstance(choice, ({ status }) => status === 'Running');
-      const text = choice.name('n', 1000);
       const { isReal } = choice.host;
+      // The disks of the real VMs hold no system, so no agent answers.
+      const runsCommands = ({ status, type }: Instance): boolean => status === 'Running' && (type === 'container' || !isReal);
+      const target = anInstance(choice, runsCommands);
+      const text = choice.name('n', 1000);
       const script = isReal ? `echo -n ${text} >/marker; cat /marker` : `echo ${text}`;
       return {
         ...UNINTERRUPTED,
         command: query('POST', target.url('/exec'), { command: ['sh', '-c', script], 'record-output': true }),
         effect(world) {
-          requireThat(target.find(world).status === 'Running', 'a running instance');
+          requireThat(runsCommands(target.find(world)), 'a running instance that runs commands');
           if (isReal) target.find(world).marker = text;
         },
         async followUp(then, output) {
