@@ -220,7 +220,7 @@ export const SUITES = [
     STORAGE,
   ),
   slow('release/container-memory', release('container-memory'), [...INSTANCES, ...CLUSTER, ...FAILOVERS], 'CRIU', 'stack servers'),
-  slow('release/instance-faults', release('kill-nine. stalled-routes. storage-drivers.'), [...INSTANCES, ...BACKUPS]),
+  slow('release/instance-faults', release('kill-nine. slow-start. stalled-routes. storage-drivers.'), [...INSTANCES, ...BACKUPS]),
   forRelease('imports', 'guest-import', INSTANCES, STORAGE, CLIENTS),
   forRelease('journeys', 'journey-', CONSOLE, CLIENTS, daemon('stacks/ protection/ tasks/')),
   slow('release/tasks', release('tasks.'), [...CLUSTER, ...STORAGE, ...daemon('tasks/ protection/replication/')]),

@@ -29,6 +29,8 @@ export interface ProcessOptions {
   readonly cwd?: string;
   /** Kills the command after this many milliseconds. Default 60,000, or none with `stallMs`. */
   readonly timeoutMs?: number;
+  /** The error after that time, if the program's name would tell the user nothing. */
+  readonly timeoutMessage?: string;
   /** For work that grows with the data: kills the command only when it has not read, written or computed for this long. */
   readonly stallMs?: number;
   /** For a short change that does damage if it is interrupted: the command is not killed when the daemon ends. */
@@ -230,7 +232,7 @@ export async function run(argv: readonly [string, ...string[]], options: Process
     if (hasInput) give(child.stream(0), options.input ?? '');
     const [exitCode] = await Promise.all([child.exited, drained(child.stream(1)), drained(child.stream(2))]);
     throwIfStalled();
-    if (timedOut) throw new Fault('internal', `${argv[0]} did not finish in time`, { argv });
+    if (timedOut) throw new Fault('internal', options.timeoutMessage ?? `${argv[0]} did not finish in time`, { argv });
     if (options.signal?.aborted) throw new Fault('internal', `${argv[0]} was cancelled`, { argv });
     return { exitCode, stdout: stdout?.() ?? '', stderr: stderr?.() ?? '' };
   } finally {

@@ -75,6 +75,7 @@ export const START_TERMS = 'terms.json';
 
 /** Time for LXC to set a container up, in milliseconds; a start takes about 40. */
 const START_WAIT_MS = 60_000;
+const TOO_SLOW = `The container did not start within ${START_WAIT_MS / 1000} s. Check the load of the server, its disks and any hooks in raw.lxc`;
 
 /**
  * How often a start is tried. LXC names cgroups after the instance, so a second daemon on this host that stops an instance of the same name
@@ -141,7 +142,7 @@ async function tryToStart(
   // Last, because a slow disk may have held the steps above for longer than the lease lasts.
   if (spec.leaseEpoch !== undefined) requireLease(paths.runDir, spec.leaseEpoch);
   // An abort does not kill the tool: its forked children would still start the container.
-  const { exitCode, stderr } = await run([...launch, ...tool], { env, timeoutMs: START_WAIT_MS });
+  const { exitCode, stderr } = await run([...launch, ...tool], { env, timeoutMs: START_WAIT_MS, timeoutMessage: TOO_SLOW });
   if (exitCode === 0) return undefined;
   // What goes wrong before there is a log is only on stderr.
   await writeFile(files.startLog, stderr, { mode: 0o640 });

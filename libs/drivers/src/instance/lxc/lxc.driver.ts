@@ -38,6 +38,7 @@ import { ignoredLimits } from './ignored-limits.js';
 import { formatCpuset } from './cpu-assignment.js';
 import { CredentialFiles } from './credential-files.js';
 import { allowDevices, ignoreGone, removeGroups, writeLimits } from './lxc-cgroups.js';
+import { endFailedStart } from './failed-start.js';
 import { isFrozen, KILL_WAIT_MS, killInit, setFrozen } from './lxc-freezer.js';
 import { setOomPriority } from './oom-priority.js';
 import { OwnLxcfs } from './own-lxcfs.js';
@@ -559,15 +560,7 @@ export class LxcDriver
 
   /** Removes everything that a failed or aborted start has created. */
   private async abandon(spec: InstanceRef): Promise<void> {
-    const container = await this.running.find(spec);
-    if (container === undefined) {
-      // A start that hung may have come as far as a monitor without a record; mostly there is nothing to stop.
-      await run(['lxc-stop', '-P', this.paths.lxcPath, '-n', spec.key, '--kill', '--nolock'], { timeoutMs: KILL_WAIT_MS });
-    } else {
-      container.silent = true;
-      await killInit(this.paths.sidecarPath, container);
-      await container.ended;
-    }
+    await endFailedStart(this.paths, spec.key, await this.running.find(spec));
     await removeGroups(this.host().cgroups, spec.key);
     await this.removeHostSide(spec);
   }

@@ -1,0 +1,47 @@
+/** Ends the processes of a start that has failed. A monitor that still waits for a hook or a disk neither answers nor sees its init end. */
+import { within } from '@incus/base/within.js';
+import { endProcess, isRunning, type ProcessIdentity, processesNamed } from '../../host/kernel/detached.js';
+import { pidNamespaceOf } from '../../host/kernel/pid-namespaces.js';
+import { killGroup } from '../../host/programs/process-group.js';
+import { run } from '../../host/programs/process.js';
+import { KILL_WAIT_MS, killInit } from './lxc-freezer.js';
+import type { LxcPaths } from './lxc-start.js';
+import type { RunningContainer } from './running-container.js';
+
+/** @param container Undefined if the start has not come as far as its record. */
+export async function endFailedStart(paths: LxcPaths, key: string, container: RunningContainer | undefined): Promise<void> {
+  if (container === undefined) return endUnrecorded(paths.lxcPath, key);
+  container.silent = true;
+  await killInit(paths.sidecarPath, container);
+  const ended = container.ended.then(() => true);
+  if ((await within(KILL_WAIT_MS, ended)) === undefined) await killMonitor(container.record.monitor);
+  await ended;
+}
+
+/** Mostly there is nothing to stop, so only a monitor that does not answer is searched for. */
+async function endUnrecorded(lxcPath: string, key: string): Promise<void> {
+  try {
+    await run(['lxc-stop', '-P', lxcPath, '-n', key, '--kill', '--nolock'], { timeoutMs: KILL_WAIT_MS });
+  } catch {
+    const title = `[lxc monitor] ${lxcPath} ${key}`;
+    const monitors = processesNamed('lxc-start').filter((one) => one.argv[0] === title && one.uid === 0 && isOfHost(one));
+    for (const monitor of monitors) await killMonitor(monitor);
+  }
+}
+
+/** A guest can imitate the title of a monitor. */
+function isOfHost(identity: ProcessIdentity): boolean {
+  try {
+    return pidNamespaceOf(identity.pid) === pidNamespaceOf('self');
+  } catch (error) {
+    if (isRunning(identity)) throw error;
+    return false;
+  }
+}
+
+/** The monitor leads a process group, which has its hooks, and the container's first process until that becomes its init. */
+async function killMonitor(monitor: ProcessIdentity): Promise<void> {
+  if (!isRunning(monitor)) return;
+  killGroup(monitor.pid);
+  await endProcess(monitor, 'the monitor of the container', 'SIGKILL');
+}
