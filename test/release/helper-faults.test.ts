@@ -65,12 +65,15 @@ test('dnsmasq returns while its child still serves a TCP client', async () => {
   }
 });
 
-test('the dnsmasq of a nested server, which has the same arguments, is left alone', async () => {
+test.each([
+  ['a nested server', ['--net', '--pid']],
+  ['a server in a different network namespace', ['--net']],
+])('the dnsmasq of %s, which has the same arguments, is left alone', async (_server, namespaces) => {
   const own = oldestOf('dnsmasq');
   const configuration = `--conf-file=${inDaemon('networks/help0/dnsmasq.raw')}`;
   const inside = `ip link set lo up; exec dnsmasq --no-daemon ${configuration}`;
   // With that option it stays root, and so it ends with `unshare`.
-  const nested = spawn('unshare', ['--net', '--pid', '--kill-child', 'sh', '-c', inside], { stdio: 'ignore' });
+  const nested = spawn('unshare', [...namespaces, '--kill-child', 'sh', '-c', inside], { stdio: 'ignore' });
   try {
     await until(() => site.processesOf('dnsmasq').length > 1, PATIENCE_MS, 'the nested dnsmasq');
     const other = site.processesOf('dnsmasq').find(({ pid }) => pid !== own.pid);

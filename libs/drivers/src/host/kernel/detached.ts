@@ -109,7 +109,7 @@ function startTicksOf(pid: number): string | undefined {
   return hasEnded ? undefined : fields[19];
 }
 
-const isGone = (error: unknown): boolean => ['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '');
+export const isGone = (error: unknown): boolean => ['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '');
 
 /** Sends a signal. @returns false when the process had ended. */
 export function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals | 0): boolean {

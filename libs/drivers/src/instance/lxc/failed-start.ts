@@ -1,7 +1,7 @@
 /** Ends the processes of a start that has failed. A monitor that still waits for a hook or a disk neither answers nor sees its init end. */
 import { within } from '@incus/base/within.js';
 import { endProcess, isRunning, type ProcessIdentity, processesNamed } from '../../host/kernel/detached.js';
-import { pidNamespaceOf } from '../../host/kernel/pid-namespaces.js';
+import { isBesideDaemon } from '../../host/kernel/own-namespaces.js';
 import { killGroup } from '../../host/programs/process-group.js';
 import { run } from '../../host/programs/process.js';
 import { KILL_WAIT_MS, killInit } from './lxc-freezer.js';
@@ -24,18 +24,9 @@ async function endUnrecorded(lxcPath: string, key: string): Promise<void> {
     await run(['lxc-stop', '-P', lxcPath, '-n', key, '--kill', '--nolock'], { timeoutMs: KILL_WAIT_MS });
   } catch {
     const title = `[lxc monitor] ${lxcPath} ${key}`;
-    const monitors = processesNamed('lxc-start').filter((one) => one.argv[0] === title && one.uid === 0 && isOfHost(one));
+    // A guest can imitate the title.
+    const monitors = processesNamed('lxc-start').filter((one) => one.argv[0] === title && one.uid === 0 && isBesideDaemon(one.pid));
     for (const monitor of monitors) await killMonitor(monitor);
-  }
-}
-
-/** A guest can imitate the title of a monitor. */
-function isOfHost(identity: ProcessIdentity): boolean {
-  try {
-    return pidNamespaceOf(identity.pid) === pidNamespaceOf('self');
-  } catch (error) {
-    if (isRunning(identity)) throw error;
-    return false;
   }
 }
 

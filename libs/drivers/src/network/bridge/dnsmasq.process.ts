@@ -2,10 +2,10 @@ import { Fault, messageOf } from '@incus/base/fault.js';
 import { launchDetached } from '../../host/helpers/launch.js';
 import { Helper } from '../../host/helpers/supervisor.js';
 import { endProcess, inspectProcess, processesNamed, signalProcess, type ProcessIdentity } from '../../host/kernel/detached.js';
+import { isBesideDaemon } from '../../host/kernel/own-namespaces.js';
 import type { BridgeSettings } from '../config/bridge-settings.js';
 import { rmSync } from '../../host/lanes/blocking.js';
 import { leaveService } from '../../host/programs/own-protection.js';
-import { readKernelFile } from '../../host/usage/usage-counters.js';
 import { type DnsmasqPaths, projectArgs } from './dnsmasq-args.js';
 import { makeDirectory, readText, replaceChanged, replaceDirectory, replaceFile } from './dnsmasq-files.js';
 import { nicsIn, parseHostLine, servedNames } from './dnsmasq-hosts.js';
@@ -265,11 +265,9 @@ export class DnsmasqProcess {
     return this.processes()[0];
   }
 
-  /** A nested server has the same paths, so the arguments alone do not tell. */
+  /** A server in a container, or in other namespaces, has the same paths, so the arguments alone do not tell. */
   private processes(): (ProcessIdentity & { readonly argv: readonly string[] })[] {
-    const depthOf = (pid: number): number | undefined =>
-      /^NSpid:.*/m.exec(readKernelFile(`/proc/${pid}/status`) ?? '')?.[0].split('\t').length;
-    return processesNamed(PROGRAM).filter(({ pid, argv }) => this.isOurs(argv) && depthOf(pid) === depthOf(process.pid));
+    return processesNamed(PROGRAM).filter(({ pid, argv }) => this.isOurs(argv) && isBesideDaemon(pid));
   }
 
   private isWorking(): boolean {
