@@ -78,7 +78,7 @@ export const SERVER_PLANS: Readonly<Record<string, Plan>> = {
       { at: 'incus command delete', words: COMMAND_ID },
     ],
   },
-  'docs/storage/container-disks.md': { setup: WITH_WEB },
+  'docs/storage/container-disks.md': { setup: `${WITH_WEB}; mkdir /srv/uploads` },
   'docs/protection/status.md': { setup: WITH_WEB },
   'docs/instances/updates.md': { setup: 'minimal_server; incus launch images:debian/12 web' },
   'docs/clusters/stalled-members.md': { setup: 'minimal_server; form_cluster two three' },
