@@ -16,7 +16,7 @@ scenario('disposable instances', { from: 'initialized' }, (server) => {
   async function expectOnlyNameIsReached(guest: string): Promise<void> {
     expect(await server.eventually(fetchIn(guest, NEIGHBOUR_NAME))).toBe('neighbour');
     expect((await server.run(fetchIn(guest, 'other.test'))).stderr).toContain('bad address');
-    expect((await server.run(fetchIn(guest, NEIGHBOUR_ADDRESS))).stderr).toContain("can't connect");
+    expect((await server.run(fetchIn(guest, NEIGHBOUR_ADDRESS))).stderr).toContain('error getting response');
     expect(await server.eventually(`incus egress ${guest} | grep -F ${NEIGHBOUR_ADDRESS}`)).toContain('80');
   }
 
@@ -25,7 +25,7 @@ scenario('disposable instances', { from: 'initialized' }, (server) => {
       incus project set default egress.allow=${NEIGHBOUR_NAME}`);
     const job = `systemctl is-system-running; busybox wget -qO- http://${NEIGHBOUR_NAME}/; exit 3`;
     const result = await server.run(`incus run debian --ready-timeout 900 -- sh -c '${job}'`);
-    expect(result).toMatchObject({ status: 3, stdout: 'running\nneighbour' });
+    expect(result).toMatchObject({ status: 3, stdout: 'running\nneighbour', stderr: '' });
     expect(await server.ok(`${NAMES}; ls /var/lib/incus/containers /sys/kernel/security/apparmor/policy/namespaces | sed /:$/d`)).toBe('');
   });
 
