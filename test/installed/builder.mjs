@@ -14,16 +14,16 @@ import { root } from '../../tools/package/place.mjs';
 import { RUNTIME } from '../../tools/package/runtime.mjs';
 
 export const BUILDERS = [
-  { release: 'bookworm', node: 22, from: 'source tarball' },
-  { release: 'trixie', node: 20, from: 'shallow clone' },
+  { release: 'bookworm', from: 'source tarball' },
+  { release: 'trixie', from: 'shallow clone' },
 ];
 
-/** Does nothing when its results are cached. @param {{ release: string, node: number }} builder */
-export function prepareBuilder({ release, node }) {
+/** Does nothing when its results are cached. @param {{ release: string }} builder */
+export function prepareBuilder({ release }) {
   const args = [join(import.meta.dirname, 'base.mjs'), release, 'build-essential', 'python3', 'sudo', 'git', 'lego'];
   return {
     base: execFileSync(process.execPath, args, { encoding: 'utf8' }).trim(),
-    node: install(`node-${node}`),
+    node: install(RUNTIME),
     archives: [RUNTIME, 'quickjs', 'restic'].flatMap((program) => pinOf(program).archives.map(download)),
     registry: npmRegistry(),
     npmCache: cached('npm-cache', [readFileSync(LOCK_FILE), npmRegistry()], fillNpmCache),

@@ -28,7 +28,7 @@ const SHALLOW_CLONE = `mv sources origin; cd origin; git init -q; git add .
   git clone -q --depth 1 file://$PWD ../sources; test -f ../sources/.git/shallow`;
 const obstacle = process.getuid?.() === 0 && process.arch === 'x64' ? lacks('debootstrap', 'lxc-start') : 'needs root on x86-64';
 
-describeUnless(obstacle).each(BUILDERS)('on Debian $release with Node $node, from a $from', (builder) => {
+describeUnless(obstacle).each(BUILDERS)('on Debian $release, from a $from', (builder) => {
   let system: BootedSystem;
   let work = '';
   let environment: readonly string[];
