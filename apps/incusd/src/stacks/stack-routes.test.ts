@@ -131,6 +131,7 @@ describe('a route that a different stack has', () => {
     expect(warningOf(await setByHand('copy', SITE))).toContain(`${SHARED}, instance "twin"`);
     const created = await slice.ask('POST', '/1.0/instances', { name: 'new', source: { type: 'none' }, config: SITE });
     expect(await slice.outcome(created)).toBe('');
-    expect(warningOf(created) + JSON.stringify(created.metadata).replaceAll('\\', '')).toContain(SHARED);
+    const said = warningOf(created) + JSON.stringify(created.metadata).replaceAll('\\', '');
+    expect(said).toContain('is shared with instance "copy", instance "shop", instance "twin"');
   });
 });

@@ -20,9 +20,12 @@ interface Routed {
 export const claimsOfRoute = (view: View, project: string, route: RouteSpec): RouteClaim[] =>
   overlappingClaims(view, route.host).filter((claim) => claim.project === project && routeName(claim) === routeName(route));
 
-/** Names only those that the caller may see. */
+/** Names only those that the caller may see. By name, because a stack creates its instances in any order. */
 export function sharersText(caller: Caller, claims: readonly RouteClaim[]): string {
-  const seen = claims.filter((claim) => seesClaim(caller, claim)).slice(0, NAMED_MAX);
+  const seen = claims
+    .filter((claim) => seesClaim(caller, claim))
+    .toSorted((one, other) => one.instance.localeCompare(other.instance))
+    .slice(0, NAMED_MAX);
   if (seen.length === 0) return 'a different instance';
   const names = seen.map(({ instance }) => (instance === '' ? 'the server' : `instance ${quote(instance)}`)).join(', ');
   return seen.length < claims.length ? `${names} and others` : names;
