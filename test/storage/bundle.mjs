@@ -6,8 +6,8 @@ const root = join(import.meta.dirname, '../..');
 
 /** Substitutes for Node's modules, and the source files that get them. */
 const MORTAL = {
-  'node:child_process': { file: 'mortal-spawn.ts', users: 'libs/drivers/src/host/programs/process.ts' },
-  'node:fs/promises': { file: 'mortal-fs-promises.ts', users: 'libs/drivers/src/host/lanes/steps.ts' },
+  'node:child_process': { file: 'mortal-spawn.ts', users: ['host/programs/process.ts'] },
+  'node:fs/promises': { file: 'mortal-fs-promises.ts', users: ['host/lanes/steps.ts', 'host/lanes/file-handle.ts'] },
 };
 
 /**
@@ -30,7 +30,7 @@ export async function bundleSuite(outfile) {
     setup: (plugin) => {
       for (const [module, { file, users }] of Object.entries(MORTAL))
         plugin.onResolve({ filter: new RegExp(`^${module}$`) }, ({ importer }) =>
-          importer.includes(users) ? { path: join(import.meta.dirname, file) } : undefined,
+          users.some((user) => importer.endsWith(`libs/drivers/src/${user}`)) ? { path: join(import.meta.dirname, file) } : undefined,
         );
     },
   };

@@ -12,8 +12,11 @@ import { spawnBesideCeph } from './ceph-tools-client.js';
 interface Life {
   programsLeft: number;
   readonly end: () => void;
+  readonly files: object[];
 }
 const lives = new AsyncLocalStorage<Life>();
+/** A killed driver never closes its files, and Node ends the process if it collects a file that is open. */
+const killedLives = new Set<Life>();
 
 /** What only looks changes nothing: between that and the program before there is no moment of its own. */
 const LOOKING = /^(list|get|version|ls|info|status|children|diff|du|snap ls|lock info) /;
@@ -33,6 +36,7 @@ export function spawn(program: string, argv: readonly string[], options: SpawnOp
   if (life !== undefined && (isKillPoint || life.programsLeft === 0)) {
     if (life.programsLeft > 0) life.programsLeft--;
     if (life.programsLeft === 0) {
+      killedLives.add(life);
       life.end();
       return new EventEmitter() as ChildProcess;
     }
@@ -48,10 +52,13 @@ export function spawn(program: string, argv: readonly string[], options: SpawnOp
 /** Whether what asks belongs to one that was killed. */
 export const isKilled = (): boolean => lives.getStore()?.programsLeft === 0;
 
+/** Keeps a file from the garbage collector if the driver that opened it is killed. */
+export const keepIfKilled = (file: object): void => void lives.getStore()?.files.push(file);
+
 /** Runs `work` as if the daemon were killed when it starts the program of this number, from 1. @returns whether it came to that */
 export async function killedAt(program: number, work: () => Promise<void>): Promise<boolean> {
   return new Promise((resolve, reject) => {
-    const life = { programsLeft: program, end: () => resolve(true) };
+    const life = { programsLeft: program, end: () => resolve(true), files: [] };
     lives.run(life, work).then(() => resolve(false), reject);
   });
 }
