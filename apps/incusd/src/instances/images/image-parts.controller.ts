@@ -44,7 +44,9 @@ export class ImagePartsController {
     const { size } = await stat(path);
     return hijacked(async (response) => {
       response.writeHead(200, { 'content-type': 'application/octet-stream', 'content-length': size });
-      await pipeline(createReadStream(path), response);
+      const file = createReadStream(path);
+      // If the member has hung up already, `pipeline` fails and leaves its source open.
+      await pipeline(file, response).finally(() => file.destroy());
     });
   }
 }
