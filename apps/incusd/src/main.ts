@@ -61,6 +61,7 @@ import { userNames } from '@incus/drivers/host/sockets/user-names.js';
 import { prepareLease } from '@incus/drivers/instance/lease/lease-file.js';
 import { isLaneFault } from '@incus/drivers/host/lanes/lane.js';
 import { ProcessOutput } from './daemon/process-output.js';
+import { stopOnUncaughtErrors } from './daemon/uncaught-errors.js';
 
 /** Whatever still runs at a stop gets this long to finish. */
 const DRAIN_MS = 5_000;
@@ -121,10 +122,7 @@ async function runDaemon(given: Flags): Promise<void> {
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => lifecycle.requestStop({ force: false, host: false }));
   // Sent by init systems when power is about to fail.
   process.on('SIGPWR', () => lifecycle.requestStop({ force: false, host: true }));
-  process.on('uncaughtException', (error) => {
-    log.fatal({ err: error }, 'internal error: the daemon stops');
-    output.exit(70);
-  });
+  stopOnUncaughtErrors(log, () => output.exit(70));
 
   await nameProcess(log);
   const listeners = new HandedListeners(settings.handed, serviceManager);
