@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
@@ -64,6 +64,13 @@ describe('objects', () => {
 });
 
 describe('work', () => {
+  test('a download that cannot create its second file leaves the directory as it was', async () => {
+    const target = join(folder, 'download');
+    mkdirSync(join(target, '.abc.rootfs'), { recursive: true });
+    await expect(incus.images.download('abc', target)).rejects.toThrow('EISDIR');
+    expect(readdirSync(target)).toEqual(['.abc.rootfs']);
+  });
+
   test('is told of until its end, also when it is faster than its answer', async () => {
     const states: string[] = [];
     await incus.instances.start('c1', { onUpdate: ({ status }) => states.push(status) });

@@ -1,4 +1,4 @@
-import { mkdir, open, rename, rm } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ImageAliasesEntry, ImageAliasesPost } from '@incus/api/images/image-alias.js';
 import type { Image, ImagesPost, ImagesPostSource } from '@incus/api/images/image.js';
@@ -68,15 +68,21 @@ export class Images extends Listing<Image, (typeof WRITABLE)[number]> {
     const { downloadImage } = await import('../image-transfer.js');
     await mkdir(folder, { recursive: true });
     const paths = { metadata: join(folder, `.${fingerprint}.metadata`), rootfs: join(folder, `.${fingerprint}.rootfs`) };
-    const targets = { metadata: await open(paths.metadata, 'w', 0o600), rootfs: await open(paths.rootfs, 'w', 0o600) };
+    const created = new Map<string, FileHandle>();
+    const create = async (path: string): Promise<FileHandle> => {
+      const file = await open(path, 'w', 0o600);
+      created.set(path, file);
+      return file;
+    };
     try {
+      const targets = { metadata: await create(paths.metadata), rootfs: await create(paths.rootfs) };
       const image = await downloadImage(this.client, fingerprint, targets);
       await rename(paths.metadata, join(folder, plainFileName(image.metadata.name)));
       if (image.rootfs !== undefined) await rename(paths.rootfs, join(folder, plainFileName(image.rootfs.name)));
       return image;
     } finally {
-      for (const file of Object.values(targets)) await file.close();
-      for (const file of Object.values(paths)) await rm(file, { force: true });
+      for (const file of created.values()) await file.close();
+      for (const path of created.keys()) await rm(path, { force: true });
     }
   }
 

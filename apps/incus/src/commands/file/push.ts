@@ -84,16 +84,24 @@ export async function pushFiles(cli: Cli, given: readonly string[], target: File
 /** All are opened before anything is sent, so that a misspelt name is noticed first. */
 async function openSources(names: readonly string[]): Promise<Source[]> {
   const sources: Source[] = [];
-  for (const given of names) {
-    const name = given === '-' ? STDIN : given;
-    if (name === STDIN) {
-      sources.push({ name, handle: undefined, stats: fstatSync(0) }); // it cannot be opened by name on Windows, or if it is a socket
-      continue;
-    }
-    const handle = await onFiles(() => open(name, 'r'));
-    sources.push({ name, handle, stats: await handle.stat() });
+  try {
+    for (const name of names) sources.push(await openSource(name === '-' ? STDIN : name));
+    return sources;
+  } catch (error) {
+    await closeSources(sources);
+    throw error;
   }
-  return sources;
+}
+
+async function openSource(name: string): Promise<Source> {
+  // Standard input cannot be opened by name on Windows, or if it is a socket.
+  if (name === STDIN) return { name, handle: undefined, stats: fstatSync(0) };
+  const handle = await onFiles(() => open(name, 'r'));
+  return { name, handle, stats: await handle.stat() };
+}
+
+async function closeSources(sources: readonly Source[]): Promise<void> {
+  for (const { handle } of sources) await handle?.close();
 }
 
 async function pushEach(
@@ -114,7 +122,7 @@ async function pushEach(
       await send(cli, sftp, source, target, options.keepOwnership ? {} : { ...owner, mode });
     }
   } finally {
-    for (const { handle } of sources) await handle?.close();
+    await closeSources(sources);
   }
 }
 
