@@ -38,7 +38,7 @@ import { ignoredLimits } from './ignored-limits.js';
 import { formatCpuset } from './cpu-assignment.js';
 import { CredentialFiles } from './credential-files.js';
 import { allowDevices, ignoreGone, removeGroups, writeLimits } from './lxc-cgroups.js';
-import { endFailedStart } from './failed-start.js';
+import { endFailedStart, withFailedCleanup } from './failed-start.js';
 import { isFrozen, KILL_WAIT_MS, killInit, setFrozen } from './lxc-freezer.js';
 import { setOomPriority } from './oom-priority.js';
 import { OwnLxcfs } from './own-lxcfs.js';
@@ -278,7 +278,9 @@ export class LxcDriver
       }
       return { pid: container.record.init.pid };
     } catch (error) {
-      await this.abandon(spec);
+      await this.abandon(spec).catch((failure: unknown) => {
+        throw withFailedCleanup(error, failure);
+      });
       throw await this.plainReason(spec, error);
     }
   }
