@@ -1,5 +1,5 @@
 /** Ends the processes of a start that has failed. A monitor that still waits for a hook or a disk neither answers nor sees its init end. */
-import { Fault, messageOf } from '@incus/base/fault.js';
+import { type Fault, faultFrom, publicMessageOf } from '@incus/base/fault.js';
 import { within } from '@incus/base/within.js';
 import { endProcess, isRunning, type ProcessIdentity, processesNamed } from '../../host/kernel/detached.js';
 import { isBesideDaemon } from '../../host/kernel/own-namespaces.js';
@@ -21,9 +21,7 @@ export async function endFailedStart(paths: LxcPaths, key: string, container: Ru
 
 /** A process that waits for a disk survives SIGKILL. The user then needs both: why the start failed, and that something is left. */
 export function withFailedCleanup(error: unknown, failure: unknown): Fault {
-  const message = `${messageOf(error)}. The cleanup failed too: ${messageOf(failure)}`;
-  const { kind, detail } = failure instanceof Fault ? failure : { kind: 'internal' as const, detail: {} };
-  return new Fault(kind, message, detail, { cause: failure });
+  return faultFrom(`${publicMessageOf(error)}. The cleanup failed too`, failure);
 }
 
 /** Mostly there is nothing to stop, so only a monitor that does not answer is searched for. */
