@@ -3,28 +3,17 @@
  * killed at whichever step. Method: two members and one small machine, moved to and fro.
  */
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { existsSync, readdirSync, readlinkSync, truncateSync } from 'node:fs';
+import { existsSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { spawnSync } from 'node:child_process';
 import type { TestDaemon } from '../fixtures/daemon.js';
 import { machineProcesses, machinesAreUsable } from '../fixtures/machine.js';
 import { MachineMembers } from '../fixtures/machine-members.js';
+import { openFilesOf } from '../fixtures/open-files.js';
 import { describeIf } from '../fixtures/skip.js';
 import { SLOW_POLL_MS, until } from '../fixtures/until.js';
 
 jest.setTimeout(600_000);
-
-function openFilesOf(pid: string): string[] {
-  const opened = (name: string): string => {
-    try {
-      return readlinkSync(`/proc/${pid}/fd/${name}`);
-    } catch {
-      // Closed since the directory was read.
-      return '';
-    }
-  };
-  return existsSync(`/proc/${pid}`) ? readdirSync(`/proc/${pid}/fd`).map(opened) : [];
-}
 
 /** Whether a lane of the daemon has a disk open, as it does while it receives one. */
 function receivesDisk({ dir }: TestDaemon): boolean {

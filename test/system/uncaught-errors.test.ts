@@ -1,10 +1,11 @@
 import { once } from 'node:events';
-import { existsSync, readdirSync, readlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { TestDaemon } from '../fixtures/daemon.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
+import { openFilesOf } from '../fixtures/open-files.js';
 import { until } from '../fixtures/until.js';
 
 jest.setTimeout(120_000);
@@ -26,18 +27,6 @@ async function cause(fault: 'none' | 'forgotten file' | 'error'): Promise<void> 
   await until(() => !existsSync(path) || !daemon.isRunning, 30_000, 'the daemon to obey');
 }
 
-function openFiles(): string[] {
-  const directory = `/proc/${daemon.pid}/fd`;
-  return readdirSync(directory).flatMap((fd) => {
-    try {
-      return readlinkSync(join(directory, fd));
-    } catch {
-      // It was closed meanwhile.
-      return [];
-    }
-  });
-}
-
 test('a member that hangs up before it gets an image leaves no file open', async () => {
   const { metadataPath, fingerprint } = await networkedBusyboxImage(join(daemon.dir, 'fixture'));
   daemon.ok(['image', 'import', metadataPath]);
@@ -52,7 +41,7 @@ test('a member that hangs up before it gets an image leaves no file open', async
   patient.write(request);
   expect((await patient.toArray()).join('')).toMatch(/^HTTP\/1.1 200 /);
 
-  await until(() => !openFiles().some((path) => path.includes(fingerprint)), 30_000, 'the image to be closed');
+  await until(() => !openFilesOf(String(daemon.pid)).some((path) => path.includes(fingerprint)), 30_000, 'the image to be closed');
   await cause('none');
   expect(daemon.log).not.toContain(LEFT_OPEN);
 });
