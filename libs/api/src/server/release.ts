@@ -14,6 +14,7 @@ const RELEASES: Readonly<Record<number, string>> = {
   24: '0.3.0',
   25: '0.4.0',
   26: '0.5.0',
+  27: '0.6.0',
 };
 
 /** With the value `manual`, a schema step waits for `incus cluster upgrade --finalize`. Release 0.1.0 accepts only the second key. */

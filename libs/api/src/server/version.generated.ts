@@ -1,2 +1,2 @@
 // Generated from package.json by `npm run gen`. Do not edit.
-export const PACKAGE_VERSION = '0.5.0';
+export const PACKAGE_VERSION = '0.6.0';

@@ -14,8 +14,14 @@ const FILE = join(import.meta.dirname, '../../../../test/fixtures/released/schem
 const recorded = JSON.parse(readFileSync(FILE, 'utf8')) as { readonly global: Digests; readonly local: Digests };
 
 const isReleased = (schema: number): boolean => releaseOfSchema(schema) !== RELEASE;
-const digestsOf = (steps: readonly Migration[]): Digests =>
-  Object.fromEntries(steps.map(({ version, sql }) => [version, createHash('sha256').update(sql).digest('hex').slice(0, 16)]));
+
+function digestOf({ sql, sqlWhenFrom = {} }: Migration): string {
+  const hash = createHash('sha256').update(sql);
+  for (const [from, more] of Object.entries(sqlWhenFrom)) hash.update(`${from}:${more.trim().replaceAll(/\s+/g, ' ')}`);
+  return hash.digest('hex').slice(0, 16);
+}
+
+const digestsOf = (steps: readonly Migration[]): Digests => Object.fromEntries(steps.map((step) => [step.version, digestOf(step)]));
 
 test('the released steps of the global database are unchanged: put a change into the step of the coming release', () => {
   expect(digestsOf(migrations.filter(({ version }) => isReleased(version)))).toEqual(recorded.global);

@@ -1,5 +1,30 @@
-import { keptDefaults } from './kept-defaults.js';
 import type { Migration } from './migrate.js';
+
+// Release 0.5.0 stored the defaults that an upgraded server had. Members that replay the log must write the same rows, in this order.
+const FROM_25 = `
+INSERT INTO config (key, value) SELECT 'apply.rewind_all', 'true' WHERE 'apply.rewind_all' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'apply.separate_services', 'true' WHERE 'apply.separate_services' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'apply.share_routes', 'true' WHERE 'apply.share_routes' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'audit.max_records', '0' WHERE 'audit.max_records' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'instances.disk.any_options', 'true' WHERE 'instances.disk.any_options' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'cluster.healing_stalled_pools', 'false' WHERE 'cluster.healing_stalled_pools' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'health.basic_status', 'true' WHERE 'health.basic_status' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'ingress.private_visitors', 'false' WHERE 'ingress.private_visitors' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'instances.disk.later_mounts', 'true' WHERE 'instances.disk.later_mounts' NOT IN (SELECT key FROM config);
+`;
+const FROM_24 = `
+INSERT INTO config (key, value) SELECT 'apply.down_deletes_files', 'true' WHERE 'apply.down_deletes_files' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'apply.keep_init', 'true' WHERE 'apply.keep_init' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'apply.keep_roots', 'true' WHERE 'apply.keep_roots' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'cluster.cold_start_wait', '0' WHERE 'cluster.cold_start_wait' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'instances.import.force', 'true' WHERE 'instances.import.force' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'instances.keep_host_paths', 'true' WHERE 'instances.keep_host_paths' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'notifications.always_resolved', 'true' WHERE 'notifications.always_resolved' NOT IN (SELECT key FROM config);
+${FROM_25}`;
+const FROM_OLDER = `
+INSERT INTO config (key, value) SELECT 'apply.exact', 'true' WHERE 'apply.exact' NOT IN (SELECT key FROM config);
+INSERT INTO config (key, value) SELECT 'apply.plain_names', 'true' WHERE 'apply.plain_names' NOT IN (SELECT key FROM config);
+${FROM_24}`;
 
 /** Once it is applied, every member runs release 0.5.0. The indexes keep work on one object from reading the rows of all. */
 export const migration: Migration = {
@@ -54,5 +79,6 @@ CREATE TABLE auth_colleagues_clients (id INTEGER PRIMARY KEY AUTOINCREMENT NOT N
 CREATE TABLE state_keys (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, secret TEXT NOT NULL);
 ALTER TABLE instances_failovers ADD COLUMN earlier_image TEXT;
 `,
-  sqlWhenFrom: keptDefaults(26),
+  // A new database begins at 0.
+  sqlWhenFrom: { ...Object.fromEntries(Array.from({ length: 23 }, (_, index) => [index + 1, FROM_OLDER])), 24: FROM_24, 25: FROM_25 },
 };

@@ -24,6 +24,7 @@ import { migration as sharedStorageAndBuckets } from './0023-shared-storage-and-
 import { migration as release03 } from './0024-release-0.3.js';
 import { migration as release04 } from './0025-release-0.4.js';
 import { migration as release05 } from './0026-release-0.5.js';
+import { migration as release06 } from './0027-release-0.6.js';
 import type { Migration } from './migrate.js';
 
 export const migrations: readonly Migration[] = [
@@ -53,6 +54,7 @@ export const migrations: readonly Migration[] = [
   release03,
   release04,
   release05,
+  release06,
 ];
 
 /** The oldest schema on which this program serves. Every query works on it, or is behind the daemon's version gate. */
