@@ -53,6 +53,11 @@ test('the daemon reads the time with clock.now() or clock.timestamp(), never wit
   expect(offenders.map(({ path }) => path)).toEqual([]);
 });
 
+test('the code for QuickJS and browsers uses no DisposableStack, which its types allow and they lack', () => {
+  const sources = ['libs/base', 'libs/api', 'libs/client', 'apps/incus', 'apps/console'].flatMap((part) => sourcesIn(`${part}/src`));
+  expect(sources.filter(({ text }) => text.includes('DisposableStack')).map(({ path }) => path)).toEqual([]);
+});
+
 /** The functions that delete by age, as their names tell, and read the system time. */
 function deletersBySystemTime(node: ts.Node, source: ts.SourceFile): string[] {
   const name = ts.isMethodDeclaration(node) || ts.isFunctionDeclaration(node) ? (node.name?.getText(source) ?? '') : '';

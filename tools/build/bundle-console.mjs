@@ -19,7 +19,7 @@ const result = await build({
   build: {
     outDir: site,
     emptyOutDir: true,
-    target: 'es2023',
+    target: 'es2025',
     // The content security policy allows no fonts in `data:` URLs.
     assetsInlineLimit: 0,
     // A style sheet that fails to load with a script is never fetched again.

@@ -96,7 +96,7 @@ async function bundle(outfile) {
     bundle: true,
     platform: 'neutral',
     mainFields: ['module', 'main'],
-    target: 'es2023',
+    target: 'es2025',
     format: 'iife',
     conditions: ['source', 'import'],
     minify: true,

@@ -1,3 +1,4 @@
+import '@incus/base/dispose-symbols.js';
 import { QueryClientProvider } from '@tanstack/react-query';
 import { RouterProvider } from '@tanstack/react-router';
 import { createRoot } from 'react-dom/client';

@@ -14,7 +14,7 @@ const OPTIONS = {
   sourceMaps: true,
   inlineSourcesContent: false,
   jsc: {
-    target: 'es2024',
+    target: 'esnext',
     parser: { syntax: 'typescript', decorators: true },
     transform: { legacyDecorator: true, decoratorMetadata: true },
   },

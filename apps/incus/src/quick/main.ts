@@ -1,4 +1,5 @@
 /** The command line in QuickJS, see `docs/decisions/0021-commands-without-node.md`. */
+import '@incus/base/dispose-symbols.js';
 import './globals.js';
 import { report, run } from '../program/run.js';
 import type { Invocation } from '../program/program.js';
