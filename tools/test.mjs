@@ -45,8 +45,8 @@ function printSuites() {
 
 /** Each selection has its own journal, so a quick run does not end a long one. `--ci` shares that of `npm test`. */
 function openJournal() {
-  const { tier, only, match, shard, changed, restart, seed } = options;
-  const selection = createHash('sha1').update(JSON.stringify([only, match, shard, changed !== undefined]));
+  const { tier, only, match, shard, changed, isBeyondCi, restart, seed } = options;
+  const selection = createHash('sha1').update(JSON.stringify([only, match, shard, changed !== undefined, isBeyondCi]));
   const name = `${tier === 'ci' ? 'test' : tier}-${selection.digest('hex').slice(0, 8)}`;
   return new Journal(name, { files, tier, seed, resume: includes(tier, 'ci') && !restart });
 }

@@ -2,16 +2,17 @@
 import { parseArgs } from 'node:util';
 import { changedFiles, isClone } from './files.mjs';
 import { parseSeed } from './seed.mjs';
-import { isNamed } from './select.mjs';
+import { includes, isNamed } from './select.mjs';
 import { SUITES } from './suites.mjs';
 
 export const HELP = `Usage: npm test -- [OPTIONS]
        npm run test:all -- [OPTIONS]
 
-  --fast            Run the static checks, and the unit tests of uncommitted changes (npm run check)
+  --fast            Run the static checks, and the unit tests of the features with uncommitted changes (npm run check)
   --ci              Add the suites of .ci/run to the results of the last npm test
   --all             Run every suite, and resume the last such run unless it passed (npm run test:all)
-  --whole           Run all cases of the matrices and simulations, of which npm test takes a sample
+  --whole           Run all cases of the matrices and simulations, of which npm test and --fast take a sample
+  --beyond-ci       With --all, leave out the suites of .ci/run
   --restart         Do not resume
 
   --only SUITE,...  Run only these suites. Add "build" to build first
@@ -33,12 +34,14 @@ export function readOptions(args) {
     args,
     options: {
       ...{ fast: flag, ci: flag, all: flag, whole: flag, restart: flag, changed: flag, list: flag, yes: flag, record: flag },
+      'beyond-ci': flag,
       ...{ only: text, match: text, since: text, shard: text, seed: text },
       help: { ...flag, short: 'h' },
     },
   });
   const { fast, ci, all, since } = values;
   if ([fast, ci, all].filter(Boolean).length > 1) throw new Error('Use only one of --fast, --ci and --all');
+  if (values['beyond-ci'] && !all) throw new Error('--beyond-ci needs --all');
   const only = values.only?.split(',');
   const unknown = only?.find((name) => !SUITES.some((suite) => isNamed(suite, name)));
   if (unknown !== undefined) throw new Error(`Unknown suite "${unknown}". --all --list prints the suites`);
@@ -49,8 +52,9 @@ export function readOptions(args) {
   return {
     ...values,
     tier,
-    isSampled: tier === 'test' && !values.whole,
+    isSampled: !includes(tier, 'ci') && !values.whole,
     only,
+    isBeyondCi: values['beyond-ci'],
     changed: values.changed || since !== undefined ? changedFiles(since) : fast && only === undefined ? uncommitted() : undefined,
     shard: values.shard === undefined ? undefined : parseShard(values.shard),
     seed: seed === undefined ? undefined : parseSeed(seed),

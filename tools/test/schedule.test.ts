@@ -47,6 +47,12 @@ describe('suites', () => {
     expect(inCi.sort()).toEqual(files.filter((file) => file.endsWith('.test.ts') && !/^test\/(release|real-host)\//.test(file)).sort());
   });
 
+  test('beyond CI are all the others, with the build', () => {
+    const inCi = selected({ tier: 'ci' });
+    const others = selected({ tier: 'all' }).filter((name) => !inCi.includes(name));
+    expect(selected({ tier: 'all', isBeyondCi: true })).toEqual(['build', 'types', ...others]);
+  });
+
   test('are chosen by their changed sources', () => {
     const slow = (...changed: string[]): string[] =>
       selected({ tier: 'all', changed }).filter((name) => !selected({ tier: 'ci' }).includes(name));
@@ -75,6 +81,31 @@ describe('suites', () => {
     const file = 'apps/incusd/src/new/feature.ts';
     expect(selected({ tier: 'all', changed: [file] })).toEqual(selected({ tier: 'all' }));
     expect(problemsOfSuites([...files, file, 'notes.txt'])).toEqual([expect.stringContaining(`No suite names ${file}`)]);
+  });
+});
+
+describe('npm run check', () => {
+  const DAEMON = 'apps/incusd/src/';
+  const checked = (path: string): string[] =>
+    selectTasks(tasks, { tier: 'check', changed: [DAEMON + path] }).flatMap(({ file = '' }) =>
+      file.startsWith(DAEMON) ? file.slice(DAEMON.length) : [],
+    );
+  const testsBelow = (directory: string): string[] =>
+    files.flatMap((file) => (file.startsWith(DAEMON + directory) && file.endsWith('.test.ts') ? file.slice(DAEMON.length) : []));
+
+  test('runs the tests of the feature for a file without a test of its own, and none of other features', () => {
+    const tests = checked('instances/migration/move/move-records.ts');
+    expect(tests).toEqual(expect.arrayContaining(testsBelow('instances/migration/')));
+    expect(tests.filter((file) => !/^instances\/(migration\/|[^/]+$)/.test(file))).toEqual([]);
+  });
+
+  test('runs the tests of the neighbours for a feature that has none', () => {
+    expect(checked('ingress/core/route-handling.ts')).toEqual(testsBelow('ingress/'));
+  });
+
+  test('runs a long matrix only for its own change, and a changed test alone', () => {
+    expect(checked('projects/projects.service.ts')).not.toContain('projects/admission-matrix.test.ts');
+    expect(checked('projects/admission-matrix.test.ts')).toEqual(['projects/admission-matrix.test.ts']);
   });
 });
 

@@ -1,4 +1,5 @@
 /** Chooses what a run does. */
+import { testsFor } from './feature-tests.mjs';
 import { isAmong } from './files.mjs';
 import { PREPARATIONS } from './preparations.mjs';
 import { CI_ONLY_SOURCES, COMMON_SOURCES, SUITES, TIERS } from './suites.mjs';
@@ -11,10 +12,15 @@ import { CI_ONLY_SOURCES, COMMON_SOURCES, SUITES, TIERS } from './suites.mjs';
  * @property {string[] | undefined} [only] Names of suites, of any tier.
  * @property {string | undefined} [match] A part of the path of test files.
  * @property {string[] | undefined} [changed] Changed files.
+ * @property {boolean} [isBeyondCi] Leaves out what CI runs, except the build.
  */
 
 /** It reads all sources, as the linter does. */
 const SOURCE_RULES = 'tools/source-rules.test.ts';
+
+/** The tests that read the manual and the changelog. @param {string} path */
+const readersOf = (path) =>
+  path.endsWith('.md') ? ['tools/docs/docs.test.ts', 'apps/incus/src/commands/admin/upgrade-check/upgrade-check.test.ts'] : [];
 
 /** @type {(task: Task) => string} */
 export const nameOf = ({ suite, file }) => (file === undefined ? suite.name : suite.isVariant ? `${file} (${suite.name})` : file);
@@ -53,13 +59,13 @@ export function allTasks(files) {
  * @param {Task[]} tasks
  * @param {Choice} choice
  */
-export function selectTasks(tasks, { tier, only, match = '', changed }) {
+export function selectTasks(tasks, { tier, only, match = '', changed, isBeyondCi = false }) {
+  const unitTests = tasks.flatMap(({ suite, file }) => (suite.tier === 'check' && file) || []);
+  const checked = new Set([SOURCE_RULES, ...(changed ?? []).flatMap((path) => [...testsFor(path, unitTests), ...readersOf(path)])]);
   /** @param {Task} task */
   function isAffected({ suite, file }) {
     if (changed === undefined) return true;
-    if (tier === 'check' && file === SOURCE_RULES) return true;
-    // `x.test.ts` tests `x.ts`.
-    if (tier === 'check') return file === undefined || changed.some((path) => path.replace(/(\.test)?\.(ts|mjs)$/, '.test.ts') === file);
+    if (tier === 'check') return file === undefined || checked.has(file);
     if (suite.sources === undefined) return changed.length > 0;
     if (changed.some(isUnnamed)) return true;
     const sources = [...COMMON_SOURCES, ...suite.sources];
@@ -68,6 +74,7 @@ export function selectTasks(tasks, { tier, only, match = '', changed }) {
   return tasks
     .filter(({ suite }) => only?.some((name) => isNamed(suite, name)) ?? includes(tier, suite.tier))
     .filter(({ suite, file }) => (file ?? suite.name).includes(match) || (file === undefined && suite.tier === 'check'))
+    .filter((task) => !isBeyondCi || task.suite.tier === 'all' || isBuild(task))
     .filter(isAffected);
 }
 

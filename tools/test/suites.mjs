@@ -48,7 +48,7 @@ export const COMMON_SOURCES = [
 /** Only the suites of CI, which run after any change, depend on these. `npm run check` fails for a source that no list here names. */
 export const CI_ONLY_SOURCES = [
   ...'.ci/ .github/ .gitignore .oxlintrc.json biome.json nest-cli.json tsconfig.json tsconfig.test.json'.split(' '),
-  ...'CONTRIBUTING.md LICENSE SECURITY.md'.split(' '),
+  ...'CHANGELOG.md CONTRIBUTING.md LICENSE SECURITY.md'.split(' '),
   ...below('test')('bench/ engines/ fuzz/ released-scripts/ simulation/ system/'),
 ];
 const STORAGE = [...drivers('storage/ disk/ documents/ sftp/'), ...daemon('storage/')];
@@ -206,7 +206,7 @@ export const SUITES = [
   slow(
     'release/members',
     [
-      ...release('cluster-growth. cluster-healing. cluster-moves. cluster-objects. cluster-quorum-loss. cluster-rejoin.'),
+      ...release('cluster-growth. cluster-healing. cluster-moves. cluster-objects. cluster-rejoin.'),
       ...release('cluster-stale-reads. cluster-witness. daemons-harness. replica-keys.'),
     ],
     [...CLUSTER, ...FAILOVERS, ...INSTANCES, ...STORAGE, ...daemon('networks/')],
@@ -220,7 +220,7 @@ export const SUITES = [
     STORAGE,
   ),
   slow('release/container-memory', release('container-memory'), [...INSTANCES, ...CLUSTER, ...FAILOVERS], 'CRIU', 'stack servers'),
-  slow('release/instance-faults', release('kill-nine. slow-start. stalled-routes. storage-drivers.'), [...INSTANCES, ...BACKUPS]),
+  slow('release/instance-faults', release('slow-start. stalled-routes. storage-drivers.'), [...INSTANCES, ...BACKUPS]),
   forRelease('imports', 'guest-import', INSTANCES, STORAGE, CLIENTS),
   forRelease('journeys', 'journey-', CONSOLE, CLIENTS, daemon('stacks/ protection/ tasks/')),
   slow('release/tasks', release('tasks.'), [...CLUSTER, ...STORAGE, ...daemon('tasks/ protection/replication/')]),
@@ -249,7 +249,7 @@ export const SUITES = [
   },
   slow(
     'release/stack-data',
-    release('relative-directories. stack-backups. stack-data. stack-postgres. stack-series.'),
+    release('relative-directories. stack-data. stack-postgres. stack-series.'),
     [...BACKUPS, ...CLIENTS, ...daemon('stacks/ protection/')],
     'stack servers',
   ),

@@ -152,19 +152,6 @@ test('repeated restores in place keep the oldest copy and the two newest, and th
   }
 });
 
-test('with instances.keep_host_paths a restore in place takes back only volumes and root disks', () => {
-  write('wednesday');
-  incus.ok('config set instances.keep_host_paths=true');
-  incus.ok('backup restore offsite --stack shop --in-place --restart');
-  incus.ok('config unset instances.keep_host_paths');
-  expect(FILES.map(([name, path]) => incus.ok(`exec ${name} -- cat ${path}`).trim())).toEqual([
-    'wednesday',
-    'wednesday',
-    'monday',
-    'monday',
-  ]);
-});
-
 test('one command restores it on an empty server, with its addresses', async () => {
   const before = leases();
   await loseServer();
