@@ -63,28 +63,54 @@ describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('
 
   afterAll(() => system?.remove());
 
-  test('an upgrade from the released ones leaves instances running, and repairs what dnsmasq could not read', async () => {
-    const released = system.bring(script('test/installed/released.mjs'));
-    system.install(released);
+  /** dpkg's record is all that tells the packages which release they replace. */
+  const claimRelease = (version: string): string =>
+    system.shell(`sed -i '/^Package: incus-ts$/,/^$/s/^Version: .*/Version: ${version}/' /var/lib/dpkg/status`);
+  const versions = (): string => system.ok('dpkg-query', '--show', 'incus-ts*');
+
+  test('the packages refuse to replace a running server of a release before 0.5.0, and name both ways', () => {
+    system.install(system.bring(script('test/installed/released.mjs')));
     incus('admin', 'init', '--minimal');
     incus('network', 'set', 'incusbr0', 'ipv4.address=10.112.0.1/24', 'ipv6.address=none');
     incus('image', 'import', '/root/tiny.tar.xz', '--alias', 'tiny');
     incus('launch', 'tiny', 'old');
-    incus('config', 'device', 'override', 'old', 'eth0', 'ipv4.address=10.112.0.77');
-    // With this, systemd knows the names before they are aliases.
-    system.shell(`systemd-run --unit own --remain-after-exit --property 'After=incus.service incus.socket' true`);
+    claimRelease('0.4.0');
+    const before = versions();
     const init = initOf('old');
-    const before = mark();
+    const attempt = (): unknown => system.run('apt-get', 'install', '-y', '-q', '--no-install-recommends', '--allow-downgrades', ...ours);
+    const refusal = { status: 100, output: expect.stringMatching(/it has release 0\.4\.0.*Without an outage.*With one stop/s) };
+    expect(attempt()).toMatchObject(refusal);
+    // Its instances still run.
+    system.ok('systemctl', 'stop', 'incusd.socket', 'incusd.service');
+    expect(attempt()).toMatchObject(refusal);
+    system.ok('systemctl', 'start', 'incusd.socket', 'incusd.service');
+    expect([versions(), initOf('old')]).toEqual([before, init]);
+    claimRelease('0.5.0');
+  });
+
+  test('an upgrade from the previous release leaves instances running', async () => {
+    incus('config', 'device', 'override', 'old', 'eth0', 'ipv4.address=10.112.0.77');
+    const init = initOf('old');
     // The released packages have this host's Node, which may be newer than the pinned one.
     expect(system.install(['--allow-downgrades', ...ours])).not.toMatch(/incusd\.(service|socket) (failed|is)/);
     expect(initOf('old')).toBe(init);
     expect(isActive('incusd.service') && isActive('incusd.socket')).toBe(true);
     incus('restart', '--force', 'old');
     await until(() => addressOf('old') === '10.112.0.77', 20_000, 'the fixed address');
-    expect(journal(before)).not.toContain('cannot read');
+  });
+
+  test('a stopped server of a release before 0.5.0 takes the packages, and starts its instances after the reboot', async () => {
+    claimRelease('0.4.0');
+    system.shell('systemctl stop incusd.socket; incus admin shutdown');
+    await until(() => !isActive('incusd.service'), 60_000, 'the daemon to end');
+    expect(system.install(ours)).toContain('Next: reboot');
+    expect(isActive('incusd.service')).toBe(false);
+    await system.reboot();
+    await until(() => system.shell(patientList) === 'old,RUNNING\n', 60_000, 'the instance');
   });
 
   test('the units and the process have the names of stock Incus', () => {
+    system.shell(`systemd-run --unit own --remain-after-exit --property 'After=incus.service incus.socket' true`);
     const before = system.ok('pgrep', '-x', 'incusd');
     system.shell('systemctl restart incus; systemctl enable incus');
     const daemon = system.ok('pgrep', '-x', 'incusd');

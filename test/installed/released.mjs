@@ -8,7 +8,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fromReleased } from '../fixtures/released-sources.mjs';
 
-const packages = fromReleased('9dfa23ce', (checkout) => {
+const packages = fromReleased('9d86195f8', (checkout) => {
   const out = join(checkout, '../packages');
   const args = ['tools/package/main.mjs', 'incus-ts-node', 'incus-ts-client', 'incus-ts', '--out', out];
   execFileSync(process.execPath, args, { cwd: checkout, stdio: ['ignore', 'ignore', 'inherit'] });

@@ -34,7 +34,7 @@ import { HOME, Stage } from './stage.mjs';
  * @property {(version: string) => string[]} [depends]
  * @property {boolean} [isSelfContained] Its programs load no library of the host.
  * @property {Record<string, string>} [fields] More fields for the control file.
- * @property {readonly string[]} [scripts] Maintainer scripts in deploy/debian.
+ * @property {Record<string, readonly string[]>} [scripts] Each maintainer script, joined from files in deploy/debian.
  * @property {readonly string[]} [conffiles]
  */
 
@@ -103,6 +103,9 @@ export const CRIU_PACKAGE = 'incus-ts-criu';
 /** Only instances and networks need these, so a witness can do without. */
 const OF_SERVERS = /^(lxc|uidmap|dnsmasq-base|nftables)\b/;
 
+/** dpkg unpacks the other packages when one refuses, so each that the daemon needs has this script. */
+const GUARD = 'refuse-old-release';
+
 /** @type {Record<string, Recipe>} */
 const PACKAGES = {
   'incus-ts-node': {
@@ -110,6 +113,7 @@ const PACKAGES = {
     details: 'The Node.js that runs the daemon and the command line. Nothing else uses it.',
     version: runtimeVersion,
     copyright: () => licencesOf(RUNTIME),
+    scripts: { preinst: [GUARD] },
     fill(stage) {
       for (const file of runtimeFiles()) stage.add(join(install(RUNTIME), file), `${HOME}/${file}`, file === 'bin/node' ? 0o755 : 0o644);
       stage.components.push(...pinnedComponents(RUNTIME));
@@ -119,6 +123,7 @@ const PACKAGES = {
     summary: 'Incus in TypeScript: command line',
     details: 'The command "incus" for system containers, here and on other servers. Works with every server of the Incus API.',
     depends: () => [nodeDependency()],
+    scripts: { preinst: [GUARD] },
     fields: { Provides: 'incus-client', Conflicts: 'incus-client', Replaces: 'incus-client' },
     async fill(stage) {
       for (const name of ['incus.cjs', 'incus-main.cjs']) stage.add(`apps/incus/dist/${name}`, `${HOME}/apps/incus/dist/${name}`);
@@ -196,11 +201,12 @@ const PACKAGES = {
       stage.add('deploy/debian/logrotate', 'etc/logrotate.d/incus-ts');
       stage.add('deploy/debian/dnsmasq.conf', 'etc/dnsmasq.d-available/incus-ts');
       for (const name of ['prometheus', 'grafana']) stage.addFolder(`deploy/${name}`, `usr/share/doc/incus-ts/${name}`);
+      stage.add('CHANGELOG.md', 'usr/share/doc/incus-ts/CHANGELOG.md');
       stage.add('deploy/README.md', 'usr/share/doc/incus-ts/README.md');
       // Whole: its pages lead to each other.
       stage.addFolder('docs', 'usr/share/doc/incus-ts');
     },
-    scripts: ['preinst', 'postinst', 'prerm', 'postrm'],
+    scripts: { preinst: [GUARD, 'preinst'], postinst: ['postinst'], prerm: ['prerm'], postrm: ['postrm'] },
     conffiles: ['/etc/logrotate.d/incus-ts', '/etc/dnsmasq.d-available/incus-ts'],
   },
   [CRIU_PACKAGE]: {
@@ -261,7 +267,8 @@ export async function packDebian(name, out, ourVersion = commitVersion()) {
     ...recipe.fields,
     Description: `${recipe.summary}\n ${recipe.details}`,
   });
-  for (const script of recipe.scripts ?? []) stage.add(`deploy/debian/${script}`, `DEBIAN/${script}`, 0o755);
+  for (const [script, parts] of Object.entries(recipe.scripts ?? {}))
+    stage.write(parts.map((part) => readFileSync(join(root, 'deploy/debian', part), 'utf8')).join('\n'), `DEBIAN/${script}`, 0o755);
   if (recipe.conffiles !== undefined) stage.write(`${recipe.conffiles.join('\n')}\n`, 'DEBIAN/conffiles');
   stage.write(control, 'DEBIAN/control');
   stage.setTimes(sourceSeconds());
