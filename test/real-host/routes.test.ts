@@ -10,8 +10,7 @@ import { scenario } from './scenario.js';
 const HOST = 'shop.internal';
 const FLOATING = '192.0.2.100';
 const OWN_PORT = 8404;
-/** The name is private, and the addresses of this LAN are not. */
-const LISTEN = `incus config set ingress.private_visitors=false ingress.address=0.0.0.0 ingress.floating_address=${FLOATING}`;
+const LISTEN = `incus config set ingress.address=0.0.0.0 ingress.floating_address=${FLOATING}`;
 const PROXY_CHECK = `incus query '/1.0/x-routes?recursion=1' | jq -c '.[0].checks.proxy'`;
 const LISTENERS = `ss -Hltnp 'sport = :443' | grep -oP 'pid=\\K[0-9]+' | sort -u`;
 const OWN_PID = 'systemctl show --value --property MainPID haproxy';
@@ -19,7 +18,8 @@ const OWN_PID = 'systemctl show --value --property MainPID haproxy';
 const COMPOSE_FILE = `services:
   web:
     image: ${WEB_IMAGE}
-    x-incus: { routes: "${HOST}:80" }
+    # The name is private, and the addresses of this LAN are not.
+    x-incus: { routes: [{ route: "${HOST}:80", allow: any }] }
 `;
 
 const OWN_FRONTEND = `

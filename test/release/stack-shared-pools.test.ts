@@ -73,13 +73,12 @@ test.each([
   ok('stack move shop --target m2');
 });
 
-test('one service moves away from its stack only on an upgraded server, and is independent then', () => {
+test('one service moves away from its stack only with a label of its own', () => {
   apply({ db: { root: 'local' }, web: { root: 'local' } });
   ok('stop shop-web --force');
   expect(refusal('move shop-web --target m3')).toContain('cannot be placed on member "m3"');
-  ok('config set apply.separate_services=true');
+  ok('config set shop-web placement.label=web');
   ok('move shop-web --target m3');
-  ok('config unset apply.separate_services');
   expect(places()).toEqual(['RUNNING,m2', 'STOPPED,m3']);
   ok('move shop-web --target m1');
 });

@@ -74,7 +74,7 @@ const BUNDLES = [
   {
     name: 'manual',
     script: 'bundle-manual.mjs',
-    inputs: ['README.md', 'docs', 'tools/docs'],
+    inputs: ['README.md', 'CHANGELOG.md', 'docs', 'tools/docs'],
     outputs: ['apps/incusd/dist/manual'],
     withPages: true,
   },

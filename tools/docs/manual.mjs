@@ -1,4 +1,4 @@
-/** Turns the README and `docs/` into static pages. They need no inline script and nothing from other hosts. */
+/** Turns the README, the changelog and `docs/` into static pages. They need no inline script and nothing from other hosts. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { layOut } from './layout.mjs';
@@ -11,7 +11,8 @@ import { sidebarOf } from './sidebar.mjs';
 
 export const DAEMON_BASE = '/documentation/';
 const FONT_PACKAGE = join(import.meta.dirname, '../../node_modules/@fontsource-variable/inter');
-const README = 'README.md';
+/** The pages at the top of the repository, and their files. @type {Record<string, string>} */
+const TOP_PAGES = { 'README.md': 'index.html', 'CHANGELOG.md': 'changelog.html' };
 const CONTENTS = 'docs/contents.md';
 const DECISIONS = 'docs/decisions/index.md';
 /** Files that are published as they are when a page links to them. */
@@ -59,7 +60,7 @@ export function writeManual({ root, out, base }, moved = MOVED) {
 }
 
 /** @param {string} path Of a Markdown file, below the top of the repository. */
-const fileOf = (path) => (path === README ? 'index.html' : path.replace(/^docs\/(.*)\.md$/, '$1.html'));
+const fileOf = (path) => TOP_PAGES[path] ?? path.replace(/^docs\/(.*)\.md$/, '$1.html');
 
 /**
  * @param {string} root
@@ -67,7 +68,7 @@ const fileOf = (path) => (path === README ? 'index.html' : path.replace(/^docs\/
  */
 function sourcesBelow(root) {
   const names = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.md'));
-  const paths = [README, ...names.toSorted().map((name) => `docs/${name}`)];
+  const paths = [...Object.keys(TOP_PAGES), ...names.toSorted().map((name) => `docs/${name}`)];
   const sources = new Map(paths.map((path) => [path, readFileSync(join(root, path), 'utf8')]));
   const decisions = [...sources].filter(([path]) => posix.dirname(path) === posix.dirname(DECISIONS));
   const list = decisions.map(([path, text]) => `- [${/^# (.+)$/m.exec(text)?.[1] ?? path}](${posix.basename(path)})`);

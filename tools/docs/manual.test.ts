@@ -32,6 +32,7 @@ function follow(out: string, base: string, address: string): string {
 describe('a small manual', () => {
   const SOURCES = {
     'README.md': '# Home\n\n![A "view"](docs/view.png)\n',
+    'CHANGELOG.md': '# Changelog\n',
     'docs/contents.md':
       '# All pages\n\n## Start\n\n- [First steps](a.md): see [why](decisions/)\n- [etcd](etcd.md)\n\n## Internals\n\n- [Decisions](decisions/)\n',
     'docs/a.md': [

@@ -9,7 +9,7 @@ import { isInternal } from './sidebar.mjs';
 
 /** The first that fits a file counts. Tasks and feature pages count 1. @type {readonly (readonly [RegExp, number])[]} */
 const WEIGHTS = [
-  [/^contents\.|^reference\/(benchmarks|conformance|older-releases)\./, 0.45],
+  [/^(changelog|contents)\.|^reference\/(benchmarks|conformance)\./, 0.45],
   [/^index\.|^reference\//, 0.65],
 ];
 

@@ -110,5 +110,5 @@ export const SEARCH_TITLES = {
   'access/acme': 'console certificate, browser certificate warning, dns challenge',
   'reference/compatibility': 'terraform, ansible, missing features',
   'reference/rest-api': 'api documentation, swagger',
-  'reference/older-releases': 'release notes, changelog, whats new',
+  changelog: 'release notes, whats new',
 };

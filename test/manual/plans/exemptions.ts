@@ -63,7 +63,7 @@ export const EXEMPTIONS: readonly Exemption[] = [
   { page: 'docs/start/installing.md', commands: /^(npm|apt-get) /, reason: PACKAGES },
   {
     page: 'docs/start/upgrading.md',
-    commands: /^incus /,
+    commands: /^(sudo bin\/)?incus /,
     reason: 'Needs a second version, with which test/release/cluster-upgrade.test.ts runs them',
   },
   { page: 'docs/clusters/witness.md', commands: /^apt-get /, reason: PACKAGES },

@@ -72,7 +72,6 @@ export const COMMAND_STEPS: ProtectedSteps = {
     3,
     async (stack) => {
       if (stack.file.length === 1) await stack.apply([...stack.file, { name: stack.freshName(), release: 1 }]).then(() => stack.check());
-      await stack.incus('config set apply.rewind_all=false');
       await rollBack(stack, async () => {
         const processOf = (): Promise<string> => stack.incus(`list ^${instanceOf(stack.file[0])}$ -f csv -c p`);
         const before = await processOf();

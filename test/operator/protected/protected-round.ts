@@ -70,7 +70,7 @@ export class ProtectedRound {
   private async deleteAll(): Promise<void> {
     const { stack } = this;
     await stack.incus('stack down shop --volumes --yes', deleteRepository().command);
-    await stack.incus('config set cluster.healing_threshold= cluster.offline_threshold= apply.rewind_all= apply.separate_services=');
+    await stack.incus('config set cluster.healing_threshold= cluster.offline_threshold=');
     await stack.eventually('the leases to end, and the pools to be empty', async () => {
       assert.equal(await stack.cluster.count(stack.via, 'nodes_leases'), 0);
       const { instances, volumes, networks, strays } = await stack.cluster.observe(stack.via, true);

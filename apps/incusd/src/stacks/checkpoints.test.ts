@@ -112,16 +112,6 @@ asRoot('a rollback brings included host paths back, keeps what it replaces, and 
   expect(readFileSync(join(/is in (\S+)\.$/.exec(error)?.[1] ?? '', host('data/table')), 'utf8')).toBe('damaged');
 });
 
-asRoot('with instances.keep_host_paths a rollback leaves an included host path, and says so', async () => {
-  await slice.ok('PATCH', '/1.0', { config: { 'instances.keep_host_paths': 'true' } });
-  expect(await apply(service('app', bind('data', INCLUDED)))).toBe('');
-  failApp(() => writeFileSync(host('data/upload'), 'new'));
-  const error = await apply(service('app', bind('data', INCLUDED), BROKEN));
-  await slice.ok('PATCH', '/1.0', { config: { 'instances.keep_host_paths': '' } });
-  expect(error).toContain(`Not rolled back: host path ${host('data')}.`);
-  expect(readFileSync(host('data/upload'), 'utf8')).toBe('new');
-});
-
 test('the plan names the drawbacks of a pool, and the host paths of a restricted project', async () => {
   const disks = { ...bind('other', { 'source.backup': 'true' }), data: { ...ON_VOLUME.data, path: '/var/lib/mysql' } };
   expect(await notesOf(service('app', disks))).toMatch(/does not enforce the size.*\n.*poor choice for a large database/);

@@ -86,7 +86,6 @@ beforeAll(async () => {
 });
 afterEach(async () => {
   jest.restoreAllMocks();
-  await slice.ok('PATCH', '/1.0', { config: { 'apply.rewind_all': '' } });
   expect(await slice.outcome(await slice.ask('DELETE', `${STACK}?volumes=true`))).toBe('');
 });
 afterAll(() => slice.dispose());
@@ -197,19 +196,6 @@ test('user.compose.rollback=keep keeps the data of a changed service, and other 
   fail('db');
   expect(await apply(choosing('keep'))).toContain('Kept with all writes');
   expect([data(), stopped()]).toEqual([['during', 'during'], ['db']]);
-});
-
-test('a server with apply.rewind_all stops all services, and restores all data', async () => {
-  await slice.ok('PATCH', '/1.0', { config: { 'apply.rewind_all': 'true' } });
-  await deploy();
-  expect(await notesOf({ db: { config: NEW } })).not.toMatch(/It stops|keeps all writes/);
-  expect(await notesOf({ db: { config: NEW } })).toContain('Routes and ports stay open during the update');
-  fail('worker');
-  expect(await apply({ worker: { config: NEW } })).toContain('back as it was');
-  expect([data(), stopped()]).toEqual([
-    ['before', 'before'],
-    ['db', 'web', 'worker'],
-  ]);
 });
 
 asRoot('the host path of an unchanged service is kept, also around that of a changed one', async () => {

@@ -2,7 +2,6 @@ import { allowedDiskParent, blocks, isRestrictedProject, restriction } from '@in
 import { PATH_VOLUME_KEYS, type PathVolume, type StackData } from '@incus/api/server/stack-data.js';
 import { findStack } from '@incus/db/repositories/stacks/stacks.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
-import { readSettings } from '@incus/db/repositories/server/server-config.repository.js';
 import { findVolumeById } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { View } from '@incus/db/store/store.js';
 import type { Caller } from '../core/access/caller.js';
@@ -25,7 +24,6 @@ export function stackDataOf(view: View, caller: Caller, set: string, services: r
     restricted,
     blocks_low_level: blocks(config, 'restricted.containers.lowlevel'),
     blocks_time_zone: restricted && (!hasHostPaths || allowedDiskParent(config, '/etc/localtime') === undefined),
-    keeps_host_paths: readSettings(view).bool('instances.keep_host_paths'),
     disks: [
       ...services.flatMap(({ instance }) => disksOfService(instance)),
       ...remembered.filter(({ service }) => !names.includes(service)),

@@ -3,7 +3,6 @@ import { invalid } from '@incus/base/fault.js';
 import { applyTitle } from '@incus/api/server/apply.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
-import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { because } from '@incus/base/refusal.js';
 import { waitingForwardsOf } from '@incus/db/repositories/stacks/stack-forwards.repository.js';
@@ -33,7 +32,6 @@ export class StackDown {
   async begin(caller: Caller, name: string, withVolumes: boolean, id: number): Promise<Operation> {
     const objects = await this.store.read((view) => objectsOfStack(view, caller, name));
     const doomed = objects.filter(({ kind }) => withVolumes || kind !== 'volume');
-    const deletesFiles = doomed.length === objects.length && globalConfigNow(this.store).bool('apply.down_deletes_files');
     if (doomed.length === 0 && !withVolumes)
       throw invalid(
         `Stack ${quote(name)} is down already. Only its volumes and files are left`,
@@ -56,7 +54,6 @@ export class StackDown {
             merge: true,
             objects: [],
             discard: doomed.map(applyTitle),
-            delete_sources: deletesFiles,
           };
           return { post, facts: { keepsVolumes: !withVolumes }, goesDown: true };
         },

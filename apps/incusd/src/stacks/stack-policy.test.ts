@@ -169,22 +169,16 @@ test('the edit of one service says that it ends the backups of the others', asyn
   expect(await warningOf({ 'backups.schedule': '' })).toContain('also changes backups.repository, backups.schedule of its other services');
 });
 
-const separate = (value: string): Promise<unknown> => slice.ok('PATCH', '/1.0', { config: { 'apply.separate_services': value } });
-
-test('the operator of one service cannot end the backups of the others, except on an upgraded server', async () => {
+test('the operator of one service cannot end the backups of the others', async () => {
   await apply('db', 'web');
   await setOn('db', DAILY);
   const operator = await RoleHolder.withRoles(slice, 'of-db', { role: 'operator', type: 'instance', name: 'db' });
   const edit = (config: ConfigMap): Promise<string> => operator.errorOf('PATCH', '/1.0/instances/db', { config });
   expect(await edit({ 'backups.schedule': '' })).toContain('you must be allowed to edit all its services');
   expect([await edit({ 'user.note': 'new' }), await policy()]).toEqual(['', DAILY]);
-  await separate('true');
-  const upgraded = await edit({ 'backups.schedule': '' });
-  await separate('');
-  expect(upgraded).toBe('');
 });
 
-test('on an upgraded server, boot.autostart=false keeps a replicated service stopped', async () => {
+test('a replicated service that ran starts despite boot.autostart=false', async () => {
   await apply('db');
   const keys = {
     'boot.autostart': 'false',
@@ -192,12 +186,8 @@ test('on an upgraded server, boot.autostart=false keeps a replicated service sto
     'user.compose.service': 'db',
     'volatile.last_state.power': 'RUNNING',
   };
-  const starts = (): boolean =>
-    slice.store.readNow((view) => wantsAutostart(view, { ...getInstance(view, 'default', 'db'), expandedConfig: keys }));
-  await separate('true');
-  const upgraded = starts();
-  await separate('');
-  expect([upgraded, starts()]).toEqual([false, true]);
+  const db = slice.store.readNow((view) => getInstance(view, 'default', 'db'));
+  expect(wantsAutostart({ ...db, expandedConfig: keys })).toBe(true);
 });
 
 test('a viewer cannot unset the keys of a stack of which only a network is left', async () => {

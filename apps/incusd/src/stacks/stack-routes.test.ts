@@ -19,7 +19,6 @@ beforeAll(async () => {
 afterEach(async () => {
   for (const url of await slice.ok<string[]>('GET', '/1.0/instances')) expect(await done('DELETE', `${url}?x-force=true`)).toBe('');
   for (const url of await slice.ok<string[]>('GET', '/1.0/x-stacks')) expect(await done('DELETE', `${url}?volumes=true`)).toBe('');
-  await slice.ok('PATCH', '/1.0', { config: { 'apply.share_routes': '' } });
 });
 afterAll(() => slice.dispose());
 
@@ -116,11 +115,9 @@ describe('a route that a different stack has', () => {
     expect([await notesOf(shared), await apply(shared)]).toEqual([[expect.stringContaining(SHARED)], '']);
   });
 
-  test('is only announced on an upgraded server, and stacks that share it go on', async () => {
-    await slice.ok('PATCH', '/1.0', { config: { 'apply.share_routes': 'true' } });
-    expect([await apply(stack('shop', SITE)), await notesOf(stack('staging', SITE))]).toEqual(['', [expect.stringContaining(SHARED)]]);
-    expect(await apply(stack('staging', SITE))).toBe('');
-    await slice.ok('PATCH', '/1.0', { config: { 'apply.share_routes': '' } });
+  test('does not block stacks that share it already', async () => {
+    expect([await apply(stack('shop', SITE)), await apply(stack('staging', {}))]).toEqual(['', '']);
+    await setByHand('staging', SITE);
     expect(await apply(stack('staging', { [ROUTES]: 'a.test:81' }, service('twin', SITE)))).toBe('');
   });
 

@@ -12,7 +12,7 @@ import { effectiveProject, getProject } from '@incus/db/repositories/projects/pr
 import type { Store, View } from '@incus/db/store/store.js';
 import { SUBNETS_KEY } from '@incus/drivers/network/mesh/mesh-rules.js';
 import { listStacksWithFiles, listStackRevisions } from '@incus/db/repositories/stacks/stack-revisions.repository.js';
-import { readServerConfig, readSettings } from '@incus/db/repositories/server/server-config.repository.js';
+import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import { ingressSettings, type IngressSettings, routeUrl } from '@incus/api/ingress/settings.js';
 import { parseRoutes, ROUTES_KEY } from '@incus/api/ingress/route-config.js';
 import type { Caller } from '../core/access/caller.js';
@@ -85,7 +85,7 @@ export class StacksService {
         reason,
         exists: objects.some((one) => mayRequest(view, caller, 'GET', one)),
         ...(hasPolicy && reason === '' && !hasWrittenPlace && { places_services: true }),
-        ...(hasProcessKeys ? { earlier_services: earlier, keeps_init: readSettings(view).bool('apply.keep_init') } : {}),
+        ...(hasProcessKeys ? { earlier_services: earlier } : {}),
         ...(hasRoutes ? { routes: chosenRoutesOf(view, caller, STACK_SET_PREFIX + name, services) } : {}),
         ...(hasRouteOptions && { route_options: true, ...proxyPortsOf(view) }),
       };
@@ -188,7 +188,6 @@ const endOf = (config: ConfigMap, exit: string): string =>
 
 /** @returns Empty if a new stack gets networks of its own. */
 function whyNoNetworks(view: View, caller: Caller): string {
-  if (readSettings(view).bool('apply.plain_names')) return 'the server has apply.plain_names. An administrator can unset it';
   const { project } = caller;
   const [{ config }, network] = [getProject(view, project), { ...bareObject('network', ''), project }];
   const isGranted = effectiveProject(view, project, 'networks') === project && listed(config, SUBNETS_KEY).length > 0;

@@ -20,8 +20,6 @@ export interface DeviceContext {
   readonly supported: ReadonlySet<string>;
   /** Options that this daemon would ignore, by kind. Setting one is Fault `not-implemented`, so that nobody relies on it. */
   readonly unsupportedOptions?: Readonly<Partial<Record<string, readonly string[]>>>;
-  /** Mount options that cannot be applied are accepted, as `instances.disk.any_options` says. */
-  readonly takesAnyMountOption?: boolean;
   /** Where device files of the host are; `/dev` by default. */
   readonly hostDevices?: string;
   readonly findNetwork: (name: string) => NetworkFacts | undefined;

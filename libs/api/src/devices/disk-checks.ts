@@ -84,7 +84,6 @@ function tmpfsError(disk: Readonly<ConfigMap>, { instanceType }: DeviceContext):
 
 /** Older releases ignored such options, so a disk that has one already keeps working. */
 function mountError({ name, device, own }: Subject, context: DeviceContext): string | undefined {
-  if (context.takesAnyMountOption === true) return undefined;
   if (context.isArriving === true || own[name] === undefined || isSame(device, context.existing?.[name])) return undefined;
   return diskOptionsError(device, (path) => path.startsWith('/dev/') || context.isDirectory?.(path) === false);
 }

@@ -106,7 +106,7 @@ export interface ApplyPost {
   readonly prepares?: boolean;
   /** Keys and devices that the set has not written stay. Otherwise what an object lacks is removed. */
   readonly merge?: boolean;
-  /** The user has not chosen `merge`, so the server's `apply.exact` overrides it. */
+  /** The client will let the server run the plan, also without `merge`. */
   readonly merge_is_default?: boolean;
   /** The instances that get a fresh root disk from their present image, also if they are unchanged. Extension `x_apply_updates`. */
   readonly recreate?: readonly string[];

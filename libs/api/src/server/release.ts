@@ -17,7 +17,4 @@ const RELEASES: Readonly<Record<number, string>> = {
   27: '0.6.0',
 };
 
-/** With the value `manual`, a schema step waits for `incus cluster upgrade --finalize`. Release 0.1.0 accepts only the second key. */
-export const FINALIZE_KEYS = ['cluster.upgrade_finalize', 'user.cluster.upgrade_finalize'] as const;
-
 export const releaseOfSchema = (schema: number): string => RELEASES[schema] ?? `schema ${schema}`;

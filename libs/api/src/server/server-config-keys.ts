@@ -114,15 +114,6 @@ const KEYS = {
   'acme.provider.environment': global({ sensitive: true }),
   'acme.provider.resolvers': global(),
 
-  'apply.down_deletes_files': global({ type: 'bool', default: 'false' }),
-  'apply.exact': global({ type: 'bool', default: 'false' }),
-  'apply.keep_init': global({ type: 'bool', default: 'false' }),
-  'apply.keep_roots': global({ type: 'bool', default: 'false' }),
-  'apply.plain_names': global({ type: 'bool', default: 'false' }),
-  'apply.rewind_all': global({ type: 'bool', default: 'false' }),
-  'apply.separate_services': global({ type: 'bool', default: 'false' }),
-  'apply.share_routes': global({ type: 'bool', default: 'false' }),
-
   'audit.max_records': global({ type: 'int', default: '1000000', check: optional(inRange(0, 1_000_000_000)) }),
   'audit.retention': global({ default: '90d', check: duration }),
   'audit.webhook.secret': global({ sensitive: true, check: optional(webhookSecret) }),
@@ -219,8 +210,6 @@ const KEYS = {
   'egress.internal_names': global({ check: internalNamesError }),
   'egress.nameservers': global({ check: optional(listOf(isIp)) }),
 
-  'health.basic_status': global({ type: 'bool', default: 'false' }),
-
   'images.auto_update_cached': global({ type: 'bool', default: 'true' }),
   'images.auto_update_interval': global({ type: 'int', default: '6' }),
   'images.catalog_server': global({ default: 'https://images.linuxcontainers.org', check: optional(publicWebAddress) }),
@@ -233,17 +222,13 @@ const KEYS = {
   'ingress.http_port': global({ type: 'int', default: '80', check: optional(inRange(1, 65_535)) }),
   'ingress.https_port': global({ type: 'int', default: '443', check: optional(inRange(1, 65_535)) }),
   'ingress.private_domains': global({ check: optional(domainsError) }),
-  'ingress.private_visitors': global({ type: 'bool', default: 'true' }),
   'ingress.proxy_protocol': global({ type: 'bool', default: 'false' }),
   'ingress.public_http_port': global({ type: 'int', check: optional(inRange(1, 65_535)) }),
   'ingress.public_https_port': global({ type: 'int', check: optional(inRange(1, 65_535)) }),
   'ingress.routes': global({ check: routesError }),
   'ingress.trusted_proxies': global({ check: trustedProxiesError }),
 
-  'instances.disk.any_options': global({ type: 'bool', default: 'false' }),
   'instances.disk.later_mounts': global({ type: 'bool', default: 'false' }),
-  'instances.import.force': global({ type: 'bool', default: 'false' }),
-  'instances.keep_host_paths': global({ type: 'bool', default: 'false' }),
   'instances.lxcfs.per_instance': global({ type: 'bool', check: optional(isBool) }),
   'instances.nic.host_name': global({ check: optional(oneOf('random', 'mac')) }),
   'instances.placement.scriptlet': global(),
@@ -267,8 +252,6 @@ const KEYS = {
   'network.ovn.integration_bridge': global({ default: 'br-int' }),
   'network.ovn.northbound_connection': global({ default: 'unix:/run/ovn/ovnnb_db.sock' }),
   'network.ovs.connection': local({ default: 'unix:/run/openvswitch/db.sock' }),
-
-  'notifications.always_resolved': global({ type: 'bool', default: 'false' }),
 
   'oidc.accept_id_tokens': global({ type: 'bool', default: 'false' }),
   'oidc.audience': global(),

@@ -17,21 +17,6 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'acme.provider.environment': 'Environment of lego, such as the credentials of the DNS provider: one `NAME=VALUE` on each line.',
   'acme.provider.resolvers': 'DNS servers, separated by commas, that lego asks during `DNS-01`.',
 
-  'apply.down_deletes_files':
-    '`incus stack down` also deletes the [stored files](../instances/stacks.md#stored-files) of a stack that has no volumes.',
-  'apply.exact': '[`incus apply`](../instances/apply.md) removes what was added by hand, except the keys that protect data.',
-  'apply.keep_init':
-    'New services of a stack have an [init](../instances/application-containers.md#process-1) and a terminal, unless they have `init: false` or `tty: false`.',
-  'apply.keep_roots':
-    'New services of a stack keep their [root disks](../instances/stacks.md#fresh-root-disks) when a change restarts them.',
-  'apply.plain_names':
-    'New [stacks](../instances/compose.md) name their instances as their services, and use the network of the default profile.',
-  'apply.rewind_all':
-    'The automatic rollback of a stack restores [all its data](../instances/stacks.md#data-in-an-automatic-rollback), also that of unchanged services.',
-  'apply.separate_services':
-    'The services of a stack [count as single instances](../reference/older-releases.md#stacks-on-an-upgraded-server) at a boot, in a move, and for the rights to their keys.',
-  'apply.share_routes':
-    'A stack may [share a route](../instances/compose.md#one-route-in-two-stacks) with other instances without the option `shared`. The plan only says so.',
   'audit.max_records':
     'The [audit log](../access/audit.md#limits) removes its oldest records beyond this number, except those of the last 7 days. 0: no limit.',
   'audit.retention': 'How long the [audit log](../access/audit.md) keeps its records, such as `90d` or `1y`.',
@@ -115,8 +100,6 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
     'Names on [egress lists](../networks/egress.md#internal-servers) that may resolve to private addresses, and private addresses or subnets that lists may have, each with an optional `:PORT`, separated by commas.',
   'egress.nameservers': "DNS servers that resolve the names on egress lists instead of the network's and the host's, separated by commas.",
 
-  'health.basic_status':
-    'The [findings that release 0.5.0 has added](details/health.md#what-health-includes) from other commands are only notes, and do not change the status of health.',
   'images.auto_update_cached': 'Updates images that were downloaded for an instance.',
   'images.auto_update_interval': 'Hours between two checks for newer versions of images; `0` turns them off.',
   'images.catalog_server': 'Simplestreams server whose images the web console offers for new instances.',
@@ -132,8 +115,6 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'ingress.https_port': 'Port on which the proxy serves routes.',
   'ingress.private_domains':
     "Domains whose routes get certificates from the cluster's CA instead of ACME, separated by commas. Names such as `.internal` and `.lan` always do.",
-  'ingress.private_visitors':
-    'A route with a private name, such as `nas.lan`, takes only [visitors](../networks/route-options.md#who-may-visit) with private addresses, unless it has `allow`.',
   'ingress.proxy_protocol': 'The trusted proxies begin each connection with the PROXY protocol, and their headers do not count.',
   'ingress.public_http_port': 'Port at which visitors reach `ingress.http_port` through a router.',
   'ingress.public_https_port': 'Port at which visitors reach `ingress.https_port` through a router. Redirects and URLs have it.',
@@ -141,11 +122,6 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'ingress.trusted_proxies':
     'Addresses and subnets of [proxies in front](../networks/ingress.md#behind-a-router-a-tunnel-or-a-cdn), whose `X-Forwarded-For` and `X-Forwarded-Proto` count.',
 
-  'instances.import.force': '`incus import` accepts a [guest with a blocker](../instances/import-vms.md#whole-guests), as with `--force`.',
-  'instances.keep_host_paths':
-    'Rollbacks and restores in place leave [host paths](../protection/stack-backups.md#host-paths) as they are. An apply adds no `source.backup` to a disk that exists.',
-  'instances.disk.any_options':
-    'A new disk may have [mount options](../storage/container-disks.md#restrict-a-disk) that cannot be applied. It starts without them.',
   'instances.disk.later_mounts':
     'A container that starts with an unrestricted disk without `propagation` sees [later mounts of the host](../storage/container-disks.md#mounts-below-the-source) in it. An upgrade from 0.4.0 or older sets it, and so can a takeover.',
   'instances.lxcfs.per_instance':
@@ -177,7 +153,6 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
     'Northbound database of OVN, such as `ssl:192.0.2.1:6641,ssl:192.0.2.2:6641`. The first address that answers is used.',
   'network.ovs.connection': 'Database of the Open vSwitch on this server.',
 
-  'notifications.always_resolved': '[Notifications](../clusters/notifications.md) have the state `resolved` instead of `closed`.',
   'oidc.accept_id_tokens': 'Whether ID tokens pass as access tokens. Only for an issuer whose access tokens have the claims of ID tokens.',
   'oidc.audience': 'Audience that access tokens must name. While it is unset, they must be issued for `oidc.client.id`.',
   'oidc.claim':

@@ -5,7 +5,7 @@ import { shellCommand } from '@incus/base/shell-command.js';
 import { optionOfKey } from '../ingress/route-config.js';
 import type { ConfigMap } from '../values/config-map.js';
 import { isTrue, parseInteger } from '../values/go-text.js';
-import { removalNote } from '../values/removed-keys.js';
+import { REMOVED_SETTINGS, removalNote } from '../values/removed-keys.js';
 import { AUTHORIZATION_KEY, SERVER_CONFIG_KEYS, type ServerConfigKeyName, hostToResolve, serverConfigKey } from './server-config-keys.js';
 import { badValue, unknownKey } from '../values/key-remedies.js';
 import { instanceConfigKey } from '../instances/instance-config-keys.js';
@@ -43,6 +43,7 @@ export function validateServerConfig(changes: Readonly<ConfigMap>, host: ServerC
 
 function keyRemedy(key: string, reason: string): RefusalDetail {
   if (serverConfigKey(key) !== undefined) return badValue(key, reason);
+  if (Object.hasOwn(REMOVED_SETTINGS, key)) return because('unknown-key', `config.${key}`);
   if (key.startsWith('user.') || instanceConfigKey(key) === undefined) return unknownKey(key, Object.keys(SERVER_CONFIG_KEYS));
   const command = shellCommand('incus', 'config', 'set', 'INSTANCE', `${key}=VALUE`);
   return because('unknown-key', `config.${key}`, { label: 'Set this key on an instance', command });
@@ -103,6 +104,8 @@ export class ServerConfigValues {
 function keyError(key: string, value: string, host: ServerConfigHost): string | undefined {
   if (key.startsWith('user.')) return USER_KEY.test(key.slice('user.'.length)) ? undefined : 'Invalid key name';
   const definition = serverConfigKey(key);
+  // Its row exists until the upgrade is finalized.
+  if (value === '' && Object.hasOwn(REMOVED_SETTINGS, key)) return undefined;
   if (definition === undefined) return `unknown key${removalNote('server', key)}`;
   const effective = value === '' ? definition.default : value;
   if (effective !== '') {

@@ -43,8 +43,6 @@ export interface StackData {
   readonly blocks_low_level?: boolean;
   /** It cannot mount `/etc/localtime` of the server. */
   readonly blocks_time_zone?: boolean;
-  /** The server has `instances.keep_host_paths`: a disk that exists gets no `source.backup` by default. */
-  readonly keeps_host_paths?: boolean;
   /** Also those that the services had when the stack went down. */
   readonly disks: readonly StackDisk[];
   readonly volumes: readonly PathVolume[];

@@ -104,8 +104,6 @@ export interface StackLayout {
   readonly reason: string;
   /** The services that exist without `oci.init`, and keep their init and terminal. Absent if the server lacks that key. */
   readonly earlier_services?: readonly string[];
-  /** The server has `apply.keep_init`: `init`, `tty` and `stdin_open` are true unless the file says otherwise. */
-  readonly keeps_init?: boolean;
   /** The stack has services or volumes. */
   readonly exists?: boolean;
   /** With the extension `x_stack_data`. */

@@ -57,24 +57,22 @@ test('an upgraded member serves on the old schema, and the step is taken when th
   expect(failures).toEqual([]);
 });
 
-test.each(['cluster.upgrade_finalize', 'user.cluster.upgrade_finalize'])(
-  'with %s=manual the step waits for the operator, and a member can go back until then',
-  async (key) => {
-    await replicas.stores[0]?.transaction(async (tx) => void tx.run("INSERT INTO config (id, key, value) VALUES (1, ?, 'manual')", key));
-    for (const at of [0, 1, 2]) await replicas.restart(at, SUCCESSOR);
-    await untilDeclared(NEW, NEW, NEW);
-    await replicas.restart(2);
-    await untilDeclared(NEW, NEW, OLD);
-    await replicas.stores[0]?.finalizeSchema();
-    expect(replicas.stores[0]?.schemaVersion).toBe(OLD);
+test('with cluster.upgrade_finalize=manual the step waits for the operator, and a member can go back until then', async () => {
+  const key = 'cluster.upgrade_finalize';
+  await replicas.stores[0]?.transaction(async (tx) => void tx.run("INSERT INTO config (id, key, value) VALUES (1, ?, 'manual')", key));
+  for (const at of [0, 1, 2]) await replicas.restart(at, SUCCESSOR);
+  await untilDeclared(NEW, NEW, NEW);
+  await replicas.restart(2);
+  await untilDeclared(NEW, NEW, OLD);
+  await replicas.stores[0]?.finalizeSchema();
+  expect(replicas.stores[0]?.schemaVersion).toBe(OLD);
 
-    await replicas.restart(2, SUCCESSOR);
-    await untilDeclared(NEW, NEW, NEW);
-    await replicas.stores[0]?.finalizeSchema();
-    await stepOnAll();
-    expect(failures).toEqual([]);
-  },
-);
+  await replicas.restart(2, SUCCESSOR);
+  await untilDeclared(NEW, NEW, NEW);
+  await replicas.stores[0]?.finalizeSchema();
+  await stepOnAll();
+  expect(failures).toEqual([]);
+});
 
 test('a step of local.db waits for the schema step, and the previous release opens the file until then', async () => {
   const path = join(replicas.folder, 'local.db');

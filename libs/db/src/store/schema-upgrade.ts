@@ -1,4 +1,3 @@
-import { FINALIZE_KEYS } from '@incus/api/server/release.js';
 import type { LogStatus } from '@incus/cluster/ports/replicated-log.js';
 import type { Commit, Tx, View } from './store.types.js';
 
@@ -69,10 +68,9 @@ export const mayAllowStep = ({ changes }: Commit): boolean => changes.some(({ ta
 export const declaresNewer = ({ changes }: Commit, newest: number): boolean =>
   changes.some(({ table, after }) => table === 'nodes' && Number(after?.['schema']) > newest);
 
-export function waitsForOperator(view: View): boolean {
-  const values = FINALIZE_KEYS.map((key) => view.get<{ value: string }>('SELECT value FROM config WHERE key = ?', key)?.value);
-  return values.includes('manual');
-}
+/** The step then waits for `incus cluster upgrade --finalize`. */
+export const waitsForOperator = (view: View): boolean =>
+  view.get("SELECT 1 FROM config WHERE key = 'cluster.upgrade_finalize' AND value = 'manual'") !== undefined;
 
 /** Before the second step nobody has an identity: such a database has one member, which knows what it knows. */
 const hasIdentities = (view: View): boolean => view.get("SELECT 1 FROM sqlite_schema WHERE name = 'nodes_identities'") !== undefined;

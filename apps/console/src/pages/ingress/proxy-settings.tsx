@@ -20,7 +20,6 @@ const HINTS: ConfigMap = {
   'ingress.https_port': '',
   'acme.agree_tos': 'Public names then get certificates by ACME, by default from Let’s Encrypt.',
   'acme.email': 'For the account at that CA.',
-  'ingress.private_visitors': 'Names such as nas.lan refuse public addresses, unless their route allows them.',
 };
 const FRONT_HINTS: ConfigMap = {
   'ingress.trusted_proxies': 'Addresses and subnets of a tunnel or CDN, separated by commas. They may name the visitor’s address.',
@@ -55,9 +54,7 @@ function ProxyDialog({ config }: { readonly config: ConfigMap }): ReactNode {
   const { server_clustered: isClustered } = useSession().server.environment;
   const isOff = ingressSettings(config) === undefined;
   const hasOptions = useHasOptions();
-  const names = Object.keys(HINTS)
-    .filter((name) => name !== 'ingress.floating_address' || isClustered || name in config)
-    .filter((name) => name !== 'ingress.private_visitors' || hasOptions);
+  const names = Object.keys(HINTS).filter((name) => name !== 'ingress.floating_address' || isClustered || name in config);
   const front = Object.keys(FRONT_HINTS);
   const [value, setValue] = useState<ConfigMap>(isOff ? { ...config, 'ingress.address': '::' } : config);
   const changes = changedKeys(config, Object.fromEntries([...names, ...front].map((name) => [name, value[name] ?? ''])));

@@ -8,6 +8,7 @@ import { shutdown } from './shutdown.js';
 import { sql } from './sql.js';
 import { supportBundle } from './support-bundle.js';
 import { updateCertificate } from './update-certificate.js';
+import { upgradeCheck } from './upgrade-check/upgrade-check.js';
 import { verify } from './verify.js';
 import { waitready } from './waitready.js';
 
@@ -15,5 +16,5 @@ export const admin = group({
   name: 'admin',
   runnable: false,
   short: 'Manage incus daemon',
-  commands: [acceptClock, cluster, doctor, init, recover, shutdown, sql, supportBundle, updateCertificate, verify, waitready],
+  commands: [acceptClock, cluster, doctor, init, recover, shutdown, sql, supportBundle, updateCertificate, upgradeCheck, verify, waitready],
 });

@@ -150,7 +150,7 @@ export class MovableInstances {
       keepsMemory: isRunning && keepsMemory(record),
       ranBefore: isRunning || config['volatile.last_state.power'] === 'RUNNING',
       isStartProtected: isStartProtected(record),
-      startsByItself: wantsAutostart(view, record),
+      startsByItself: wantsAutostart(record),
       graceMs: hostShutdownMs(record),
       wish: {
         ...this.facts.wish(view, record.project, {

@@ -33,7 +33,7 @@ beforeAll(async () => {
   const { database } = readSettings({ fake: true }, { INCUS_DIR: dir }).paths;
   mkdirSync(dirname(database), { recursive: true });
   const released = await openStore(database, 0, { ...STORE_RULES, migrations: migrations.slice(0, OLDEST_SERVED_SCHEMA) });
-  const manual = "INSERT INTO config (id, key, value) VALUES (?, 'user.cluster.upgrade_finalize', 'manual')";
+  const manual = "INSERT INTO config (id, key, value) VALUES (?, 'cluster.upgrade_finalize', 'manual')";
   await released.transaction(async (tx) => void tx.run(manual, tx.nextId('config')));
   await released.close();
   slice = await DaemonSlice.start(dir);

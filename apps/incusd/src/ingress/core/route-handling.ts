@@ -19,14 +19,13 @@ import { PRIVATE_SUBNETS } from '@incus/drivers/haproxy/ingress/config-words.js'
 import type { Handling } from '@incus/drivers/haproxy/ingress/route-handling.js';
 
 export interface RoutePolicy {
-  /** Undefined: private names take all visitors. */
-  readonly privateDomains: readonly string[] | undefined;
+  readonly privateDomains: readonly string[];
   /** As visitors see it. */
   readonly httpsPort: number;
 }
 
 export const routePolicyOf = (settings: ServerConfigValues): RoutePolicy => ({
-  privateDomains: settings.bool('ingress.private_visitors') ? parseDomains(settings.text('ingress.private_domains')) : undefined,
+  privateDomains: parseDomains(settings.text('ingress.private_domains')),
   httpsPort: settings.int('ingress.public_https_port') || settings.int('ingress.https_port'),
 });
 
@@ -44,7 +43,7 @@ export function visitorsOf(host: string, { allow }: RouteOptions, { privateDomai
   if (items.join() === 'private') return 'private';
   if (items.length > 0) return items.flatMap((item) => (item === 'private' ? PRIVATE_SUBNETS : item));
   if (isInDomain(host, 'localhost')) return 'local';
-  return privateDomains !== undefined && isPrivateName(host, privateDomains) ? 'private' : 'any';
+  return isPrivateName(host, privateDomains) ? 'private' : 'any';
 }
 
 function redirectUrl(value: string, { httpsPort }: RoutePolicy): string {

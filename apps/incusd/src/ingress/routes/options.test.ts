@@ -143,11 +143,10 @@ test('a refresh leaves the options of its target alone, also where both have the
   expect(await keysOf(home, 'web')).toEqual(LOCKED);
 });
 
-test('with ingress.private_visitors=false a private name takes all visitors', async () => {
+test('a private name takes only private visitors, unless its route allows others', async () => {
   await set(away, 'rival', { [KEY]: 'nas.lan' });
   const allowed = async () => (await away.get<Route[]>('x-routes'))[0]?.options?.allow;
   expect(await allowed()).toBe('private');
-  await setServer({ 'ingress.private_visitors': 'false' });
-  expect(await allowed()).toBeUndefined();
-  await setServer({ 'ingress.private_visitors': '' });
+  await set(away, 'rival', { [`${KEY}.nas.lan.allow`]: 'any' });
+  expect(await allowed()).toBe('any');
 });

@@ -27,7 +27,6 @@ import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { checkStartScriptlet } from './start-scriptlet-check.js';
 import { StoreOf } from '../../core/store.port.js';
 import { requireUsableMemory } from '@incus/api/instances/usable-sizes.js';
-import { readSettings } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
 import { withCheckAsOwnKeys } from '../oci/health-check-keys.js';
 import type { HostPaths } from '../devices/host-paths.js';
@@ -178,7 +177,6 @@ export class ConfigChecks {
       // Profiles may hold devices of both types, and nothing in them has to be supported.
       supported: supportedKinds(instanceType || 'container'),
       unsupportedOptions: unsupportedOptions(instanceType || 'container'),
-      takesAnyMountOption: this.store.readNow(readSettings).bool('instances.disk.any_options'),
       hostDevices: this.settings.paths.hostDevices,
       findNetwork: (name) => this.network(project, name),
       aclsError: (list, network) => this.aclsError(project, list, network?.type),

@@ -13,7 +13,6 @@ import { isWitness } from '@incus/db/repositories/cluster/witnesses.js';
 import { sharedFact, sharesFacts } from '@incus/db/store/shared-facts.js';
 import type { View } from '@incus/db/store/store.js';
 import { type Labelled, labelledOf, Layout } from '@incus/scheduler/layout.js';
-import { keepsServicesSeparate } from '@incus/db/repositories/stacks/stack-policy.repository.js';
 
 export const PLACEMENT_KEYS = ['placement.label', 'placement.policy', 'placement.scope', 'placement.enforcement'] as const;
 
@@ -78,19 +77,9 @@ interface Move {
   readonly isScheduled: boolean;
 }
 
-/** Whether a user moves one service away from its stack, and may do so. It then needs a label of its own. */
-export function leavesStack(view: View, { before, isScheduled }: Move, nodeId: number): boolean {
-  const { project, name, expandedConfig } = before;
-  if (isScheduled || before.nodeId === nodeId || servicePlacement(project, name, expandedConfig) === undefined) return false;
-  const instance = labelledOf(project, name, expandedConfig);
-  const member = allNodes(view).find(({ id }) => id === nodeId)?.name ?? '';
-  return instance !== undefined && keepsServicesSeparate(view) && layoutOf(view, instance).judge(instance, member).refusal !== undefined;
-}
-
 /** @throws Fault `invalid` */
-export function requireMovePlacement(view: View, move: Move, nodeId: number): void {
-  const { before, after, isScheduled } = move;
-  if ((before.project === after.project && before.nodeId === nodeId) || leavesStack(view, move, nodeId)) return;
+export function requireMovePlacement(view: View, { before, after, isScheduled }: Move, nodeId: number): void {
+  if (before.project === after.project && before.nodeId === nodeId) return;
   const instance = movedLabelled(before, after);
   if (instance === undefined) return;
   const layout = layoutOf(view, instance);

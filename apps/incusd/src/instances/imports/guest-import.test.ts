@@ -107,10 +107,9 @@ test('a VM without its boot disk is refused. Forced, it keeps its tasks and its 
   });
 });
 
-test.each([
-  ['the server', '/1.0', 'instances.import.force'],
-  ['the default profile', '/1.0/profiles/default', 'user.import.force'],
-])('a client without --force imports a guest with a blocker, if %s has a key for it', async (_title, url, key) => {
+test('a client without --force imports a guest with a blocker, if the default profile has a key for it', async () => {
+  const url = '/1.0/profiles/default';
+  const key = 'user.import.force';
   const vma = Buffer.concat([
     ...vmaParts(`${VM}scsi0: local:a,backup=0\nscsi1: local:b`, { 'drive-scsi1': diskInMemory(Buffer.alloc(2 ** 20)) }),
   ]);

@@ -6,7 +6,6 @@ import { architectureId } from '@incus/api/values/architecture.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { storageVolumeNameError } from '@incus/api/values/names.js';
-import { readSettings } from '@incus/db/repositories/server/server-config.repository.js';
 import { admitArrivingVolume } from '@incus/db/repositories/admission/admission.js';
 import { expand } from '@incus/db/repositories/instances/instances.repository.js';
 import { isHeldByAnother } from '@incus/db/repositories/networks/nic-addresses.repository.js';
@@ -209,7 +208,7 @@ export class GuestPlanner {
       ...plan,
       rootDisk: first.disk,
       further,
-      isForced: options.isForced || isTrue(draft.expanded.config[FORCE_KEY]) || readSettings(view).bool('instances.import.force'),
+      isForced: options.isForced || isTrue(draft.expanded.config[FORCE_KEY]),
       report: { name, type: guest.type, ...judged(report.problems()), source_networks: networks, items: report.finish() },
     };
   }

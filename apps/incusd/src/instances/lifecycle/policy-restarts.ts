@@ -88,8 +88,7 @@ export class PolicyRestarts {
   resume(instances: readonly InstanceRecord[]): void {
     for (const instance of instances) {
       const isPaused = Boolean(instance.config[EXIT_STATUS_KEY]) && !this.pauses.has(instance.id) && this.isWanted(instance.id);
-      if (isPaused && !this.store.readNow((view) => startsAtBoot(view, instance)))
-        this.plan(instance, { count: 1, pauseMs: FIRST_PAUSE_MS });
+      if (isPaused && !startsAtBoot(instance)) this.plan(instance, { count: 1, pauseMs: FIRST_PAUSE_MS });
     }
   }
 

@@ -19,7 +19,6 @@ import { Log } from '../../core/log.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import type { StartCondition, StartConditions } from './start-conditions.port.js';
 import { LIGHT_SLICE, SlicedRead } from '../../core/sliced-read.js';
-import { wantsAutostart } from '../core/starts-at-boot.js';
 
 /** For so long in total, a shutdown keeps routers and databases running for the restricted projects that stop before them. */
 const TENANT_STOPS_MS = 60_000;
@@ -92,10 +91,6 @@ export class BootOrder {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Log private readonly log: Log,
   ) {}
-
-  wantsAutostart(instance: InstanceRecord): boolean {
-    return this.store.readNow((view) => wantsAutostart(view, instance));
-  }
 
   register(stacks: StartConditions): void {
     this.stacks = stacks;

@@ -17,6 +17,7 @@ import { disksOf, silenceOf, unlessStalled, untilAnswering, untilStalled } from 
 import { hostShutdownMs } from '../lifecycle/power-actions.js';
 import { isUnanswered } from '../../core/member/unanswered.js';
 import type { SilentServers } from '../../storage/pools/silent-servers.js';
+import { wantsAutostart } from '../core/starts-at-boot.js';
 import { BootOrder } from './boot-order.js';
 
 /** Starts this member's instances with the daemon, and stops them with the host, in the order of their priorities. */
@@ -75,10 +76,10 @@ export class InstanceAutostart {
     await this.moves.untilRecovered();
     await this.ends.recordMissedEnds(() => this.order.readInstances());
     const instances = await this.order.readInstances();
-    const waiting = instances.filter((one) => !this.runtime.isRunning(one.id) && this.order.wantsAutostart(one) && isDue(one));
+    const waiting = instances.filter((one) => !this.runtime.isRunning(one.id) && wantsAutostart(one) && isDue(one));
     await this.order.start(waiting, stopping, async (instance) => {
       // A user may have started it, or changed its keys, while it waited.
-      if (!stopping.aborted && !this.runtime.isRunning(instance.id) && this.order.wantsAutostart(instance))
+      if (!stopping.aborted && !this.runtime.isRunning(instance.id) && wantsAutostart(instance))
         await this.startWithHost(instance, stopping);
     });
   }

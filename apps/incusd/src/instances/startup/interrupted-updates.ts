@@ -49,7 +49,7 @@ export class InterruptedUpdates {
   startAgain(stopping: AbortSignal): void {
     this.stopping = stopping;
     for (const instance of this.ended.splice(0))
-      if (!this.store.readNow((view) => wantsAutostart(view, instance)) && instance.config['volatile.last_state.power'] === 'RUNNING')
+      if (!wantsAutostart(instance) && instance.config['volatile.last_state.power'] === 'RUNNING')
         this.power
           .startAgain(undefined, instance, stopping)
           .catch((error: unknown) => this.log.error({ err: error, instance: instance.name }, 'could not start the previous version'));

@@ -4,12 +4,7 @@ import { keysOfFamily, POLICY_FAMILIES, type PolicyFamily, STACK_POLICY, STACK_P
 import { quote } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { markedObjects } from '@incus/db/repositories/stacks/stack-objects.repository.js';
-import {
-  keepsServicesSeparate,
-  mayBeService,
-  policyRowsOf,
-  stackIdOfService,
-} from '@incus/db/repositories/stacks/stack-policy.repository.js';
+import { mayBeService, policyRowsOf, stackIdOfService } from '@incus/db/repositories/stacks/stack-policy.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { Fault } from '@incus/base/fault.js';
 import { may } from '../../core/access/authorizer.js';
@@ -32,7 +27,7 @@ export function demandFollowers(view: View, caller: Caller, before: InstanceReco
   const others = followersOf(view, before, after).filter(
     ({ project, name }) => !may(caller, 'can_edit', { type: 'instance', project, name }),
   );
-  if (others.length === 0 || keepsServicesSeparate(view)) return;
+  if (others.length === 0) return;
   const adopted = policyRowsOf(view, stackIdOfService(view, before.id) ?? 0).flatMap(({ key, isAdopted }) => (isAdopted ? key : []));
   for (const family of POLICY_FAMILIES) {
     const keys = [...STACK_POLICY[family], ...(family === 'backups' ? ['backups.volumes'] : [])];

@@ -2,7 +2,6 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { HealthReport } from '@incus/api/cluster/health.js';
 import { countInstances } from '@incus/db/repositories/instances/instance-ids.js';
 import { storedBackups } from '@incus/db/repositories/storage/exports.repository.js';
-import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import { listWarnings } from '@incus/db/repositories/server/warnings.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../../core/clock.js';
@@ -58,7 +57,6 @@ export class HealthService {
       externalLog: store.log.status().external,
       commit,
       isFinalized: store.schemaVersion >= store.newestSchema,
-      hasBasicStatus: globalConfigNow(store).bool('health.basic_status'),
       members,
       instanceCount: store.readNow(countInstances),
       ...data,

@@ -166,14 +166,6 @@ test('every kind of stored warning is reported, except that of a backup job, whi
   expect((Object.keys(WARNING_TYPES) as WarningKind[]).filter((kind) => !isReported(kind))).toEqual(['backupFailed']);
 });
 
-test('with health.basic_status, the findings that release 0.4.0 lacked are notes', () => {
-  const rows = [RESTORES['backup-incomplete'], ROUTES.backend, STACKS.Interrupted, DOCTOR.error, OTHERS['a difference of verify']] as Row[];
-  for (const [facts, expected] of rows) {
-    const upgraded = { ...facts, hasBasicStatus: true };
-    expect([judge(upgraded).status, reported(upgraded)]).toEqual(['ok', expected.replace('finding', 'note')]);
-  }
-});
-
 test('50,000 instances without backups are one note', () => {
   const facts = protectedAs({ restores: [] });
   const objects = Array.from({ length: 50_000 }, () => facts.protection.objects[0]!);

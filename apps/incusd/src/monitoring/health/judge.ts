@@ -60,7 +60,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   warning: warnings,
 };
 
-/** Problems of other commands that release 0.4.0 did not report. With `health.basic_status` they are notes (decision 148). */
+/** Problems that other commands show (decision 148). */
 const INCLUDED: Readonly<Record<string, Check>> = {
   doctor: doctorErrors,
   route: failedRoutes,
@@ -90,8 +90,7 @@ export function judge(facts: ClusterFacts): HealthReport {
   const isStale = facts.members.some((member) => member.name === facts.self && isOutdated(member));
   const usable = <Judge>(table: Readonly<Record<string, Judge>>): [string, Judge][] =>
     Object.entries(table).filter(([name]) => !isStale || !NEED_CURRENT_DATA.has(name));
-  const checks = [...usable(CHECKS), ...(facts.hasBasicStatus ? [] : usable(INCLUDED))];
-  const noted: [string, Notes][] = [...(facts.hasBasicStatus ? usable(INCLUDED) : []), ...usable(NOTES)];
+  const checks = [...usable(CHECKS), ...usable(INCLUDED)];
   const present = withoutRepeatedWarnings(checks.flatMap(([name, check]) => findingsOf(name, check, facts)));
   const all = [...present, ...findingsOf('warning', lastingWarnings, facts)].sort(
     (a, b) => Number(b.severity === 'critical') - Number(a.severity === 'critical'),
@@ -118,7 +117,7 @@ export function judge(facts: ClusterFacts): HealthReport {
     },
     findings,
     omitted_findings: all.length - findings.length,
-    notes: firstOfEachCheck(noted.flatMap(([name, notes]) => notes(facts).map((note) => renderedNote(name, note)))),
+    notes: firstOfEachCheck(usable(NOTES).flatMap(([name, notes]) => notes(facts).map((note) => renderedNote(name, note)))),
   };
 }
 

@@ -6,7 +6,6 @@ import {
   type NotificationTargetRecord,
   recordDelivery,
 } from '@incus/db/repositories/server/notification-targets.repository.js';
-import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import type { Look } from '../health/health.service.js';
 import { Log } from '../../core/log.js';
@@ -51,9 +50,7 @@ export class Deliveries {
     const { reported, revision, error } = this.unrecorded.get(target.id) ?? target;
     const before = { reported, revision, error };
     const news = this.history.newsFor(reported, wishesOf(target));
-    const hidesClosed = globalConfigNow(this.store).bool('notifications.always_resolved');
-    const findings = news.items.map((item) => (hidesClosed && item.state === 'closed' ? { ...item, state: 'resolved' as const } : item));
-    const items = [...events.after(revision), ...findings];
+    const items = [...events.after(revision), ...news.items];
     const present = this.store.revision;
     let after: Delivery = { ...before, reported: news.reported };
     if (items.length > 0) {

@@ -140,28 +140,21 @@ test('each freeze is sent at once, and its warning stays through a restart and a
   expect(await slice.ok('GET', '/1.0/warnings?project=shop')).toEqual([url]);
 }, 60_000);
 
-test.each([
-  ['closed', ''],
-  ['resolved', 'true'],
-])(
-  'the finding of a deleted instance ends as %s with notifications.always_resolved=%j',
-  async (state, value) => {
-    const server = (inbox = await startWebReceiver());
-    await slice.ok('PATCH', '/1.0', { config: { 'notifications.always_resolved': value } });
-    await slice.ok('POST', '/1.0/storage-pools', { name: state, driver: 'dir' });
-    const devices = { root: { type: 'disk', path: '/', pool: state } };
-    expect(await slice.outcome(await slice.ask('POST', '/1.0/instances', { name: state, source: { type: 'none' }, devices }))).toBe('');
-    const id = slice.store.readNow((view) => getInstance(view, 'default', state).id);
-    slice.get(WarningsService).report({ kind: 'autostartFailure', message: 'm', entity: { type: 'instance', id }, projectId: 1 });
-    await create('webhook', { url: server.address, severity: 'warning', delay: '1' });
-    const states = (): string[] =>
-      server.messages
-        .flatMap(({ body }) => (JSON.parse(body) as { data: Notification }).data.items)
-        .flatMap((item) => (item.entity_url === `/1.0/instances/${state}` ? item.state : []));
-    await until(() => states().length > 0, 20_000, 'the finding');
-    expect(await slice.outcome(await slice.ask('DELETE', `/1.0/instances/${state}`))).toBe('');
-    await until(() => states().length > 1, 20_000, 'its end');
-    expect(states()).toEqual(['firing', state]);
-  },
-  60_000,
-);
+test('the finding of a deleted instance ends as closed', async () => {
+  const state = 'closed';
+  const server = (inbox = await startWebReceiver());
+  await slice.ok('POST', '/1.0/storage-pools', { name: state, driver: 'dir' });
+  const devices = { root: { type: 'disk', path: '/', pool: state } };
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/instances', { name: state, source: { type: 'none' }, devices }))).toBe('');
+  const id = slice.store.readNow((view) => getInstance(view, 'default', state).id);
+  slice.get(WarningsService).report({ kind: 'autostartFailure', message: 'm', entity: { type: 'instance', id }, projectId: 1 });
+  await create('webhook', { url: server.address, severity: 'warning', delay: '1' });
+  const states = (): string[] =>
+    server.messages
+      .flatMap(({ body }) => (JSON.parse(body) as { data: Notification }).data.items)
+      .flatMap((item) => (item.entity_url === `/1.0/instances/${state}` ? item.state : []));
+  await until(() => states().length > 0, 20_000, 'the finding');
+  expect(await slice.outcome(await slice.ask('DELETE', `/1.0/instances/${state}`))).toBe('');
+  await until(() => states().length > 1, 20_000, 'its end');
+  expect(states()).toEqual(['firing', state]);
+}, 60_000);

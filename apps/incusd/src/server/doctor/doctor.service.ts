@@ -6,7 +6,7 @@ import { within } from '@incus/base/within.js';
 import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 import { type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
 import { hasEgressLists } from '@incus/db/repositories/networks/egress.repository.js';
-import { globalConfigNow, serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
+import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { type Probes, runProbes } from '@incus/drivers/host/checks/host-check.js';
 import { checkVmHost } from '@incus/drivers/instance/qemu/qemu-checks.js';
@@ -21,7 +21,7 @@ import { containerProbes } from './container-probes.js';
 import { CRIU_CHECK, CriuProbe } from './criu-probe.js';
 import { leaseProbes } from './lease-probes.js';
 import { networkProbes } from './network-probes.js';
-import { containerSettingProbes, formerDefaultProbes, networkSettingProbes, vmSettingProbes } from './setting-probes.js';
+import { containerSettingProbes, networkSettingProbes, vmSettingProbes } from './setting-probes.js';
 import { poolProbes, storageProbes } from './storage-probes.js';
 import { listStoragePools } from '@incus/db/repositories/storage/storage-pools.repository.js';
 
@@ -89,7 +89,6 @@ export class DoctorService {
     const areas = await Promise.all([
       runProbes('containers', { ...containerProbes(this.settings.paths), ...containerSettingProbes(server, own) }),
       runProbes('containers', this.criu.probes(own, withTrial)),
-      runProbes('containers', formerDefaultProbes(globalConfigNow(this.store))),
       this.machineChecks(own.filter(({ type }) => type === 'virtual-machine')),
       runProbes('vms', vmSettingProbes(server)),
       runProbes('networks', { ...ofNetworks, ...networkSettingProbes(server, this.store.readNow(hasEgressLists)) }),

@@ -1,6 +1,4 @@
 import { ingressSettings } from '@incus/api/ingress/settings.js';
-import { CHANGED_DEFAULTS } from '@incus/api/server/changed-defaults.js';
-import type { ServerConfigValues } from '@incus/api/server/server-config.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
@@ -30,13 +28,6 @@ export const vmSettingProbes = (server: ConfigMap): Probes =>
   tpmAuthorityOf(server) === undefined
     ? {}
     : { 'swtpm-tools': () => probePrograms(['swtpm_setup', 'swtpm_localca'], 'Certificates of new TPMs', failure) };
-
-/** A note, because such a server works as its owner knows it. */
-export function formerDefaultProbes(settings: ServerConfigValues): Probes {
-  const kept = CHANGED_DEFAULTS.filter(({ key, former }) => settings.text(key) === former).map(({ key, former }) => `${key}=${former}`);
-  if (kept.length === 0) return {};
-  return { defaults: () => ok(`As in an earlier release: ${kept.join(', ')}. "incus config unset KEY" gives the default of a new server`) };
-}
 
 async function probeNvidia(): Promise<Outcome> {
   const tools = await findNvidiaTools();

@@ -15,7 +15,6 @@ import { hideUrlSecrets } from '@incus/base/url-secrets.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { findStack, type Written } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Caller } from '../../core/access/caller.js';
 import { secrecyOf } from '../../server/key-secrecy.js';
 import { clientOf, WorkScheduler } from '../../core/operations/work-scheduler.js';
@@ -29,7 +28,7 @@ import { type Order, orderOf } from '../../projects/stacks/ordering.js';
 import { type RunFacts, Scene } from './core/scene.js';
 import { marksOn, markStep, stackOfMark } from '../../projects/stacks/stack-marks.js';
 import { isCompose, objectsOfStacks, type StackObject } from '../../projects/stacks/stack-objects.js';
-import { presumedWritten, withForeign, writtenByEither } from '../../projects/stacks/written-keys.js';
+import { presumedWritten, withForeign } from '../../projects/stacks/written-keys.js';
 import { type Kinds, KindsOf } from './kinds/kinds.js';
 import { ImageVolumes } from './kinds/image-volumes.js';
 import { refuseSecondService, requireSameLayout } from '../../projects/stacks/stack-layout.js';
@@ -55,8 +54,6 @@ interface Owner {
   readonly prefix: string;
   /** Undefined: the set owns all keys of its objects. */
   readonly written: Readonly<Record<string, Written>> | undefined;
-  /** It also removes what others have added, except the keys that protect data. */
-  readonly ownsAdditions: boolean;
   readonly volumes: readonly StackVolume[];
   readonly limits: DefaultLimits;
   readonly set: string;
@@ -141,7 +138,6 @@ export class ApplyPlanner {
       waitSeconds: post.wait_timeout ?? 0,
     });
     try {
-      const ownsAdditions = post.merge_is_default === true && globalConfigNow(this.store).bool('apply.exact');
       const written = post.merge ? (scene.read((view) => findStack(view, caller.project, post.set))?.written ?? {}) : undefined;
       const projects = new Set(['', caller.project, ...objects.map(({ project }) => project)]);
       const leftOver = (post.prune ? this.leftOver(scene, prefix, objects) : []).filter((one) => !this.leaveToOthers(scene, one));
@@ -149,7 +145,7 @@ export class ApplyPlanner {
       const removals = leftOver.map(nameOf).map((one): Task => [one, () => this.removal(scene, one, projects)]);
       const volumes = scene.read((view) => volumesOfStack(view, caller.project, post.set));
       const described = new Set(objects.map((one) => objectUrl(one)));
-      const owner = { set: post.set, prefix, written, ownsAdditions, described, volumes, limits: new DefaultLimits(scene) };
+      const owner = { set: post.set, prefix, written, described, volumes, limits: new DefaultLimits(scene) };
       const others = objects.map((one): Task => [one, () => this.change(scene, one, owner, circles.get(one))]);
       const isFirst = ([{ kind }]: Task): boolean => kind === 'instance' && deleting === 'first';
       const tasks = [...removals.filter(isFirst), ...others, ...removals.filter((one) => !isFirst(one))];
@@ -178,7 +174,7 @@ export class ApplyPlanner {
   private async change(
     scene: Scene,
     wanted: ApplyObject,
-    { set, prefix, written, ownsAdditions, volumes, described, limits }: Owner,
+    { set, prefix, written, volumes, described, limits }: Owner,
     circle: string | undefined,
   ): Promise<ApplyChange | undefined> {
     if (circle !== undefined) throw invalid(circle);
@@ -210,8 +206,7 @@ export class ApplyPlanner {
       return undefined;
     }
     claim(scene, wanted, found, mark);
-    const recorded = scene.facts.isPartial ? presumedWritten(found, false) : written && (written[url] ?? presumedWritten(found, isOwn));
-    const own = recorded && ownsAdditions ? writtenByEither(recorded, presumedWritten(found, true)) : recorded;
+    const own = scene.facts.isPartial ? presumedWritten(found, false) : written && (written[url] ?? presumedWritten(found, isOwn));
     const limited = limits.add(wanted, found);
     const merged = own === undefined ? limited : withForeign(limited, found, own);
     noteAdditions(scene, found, limited, merged);

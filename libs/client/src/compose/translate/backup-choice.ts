@@ -27,8 +27,6 @@ export function backupChoice(
   const disks = data.disks.filter((disk) => disk.source === source);
   const former = disks.find((disk) => disk.service === service && disk.path === path) ?? disks[0];
   if (former?.backup) return former.backup;
-  // The option would be drift in an unchanged file.
-  if (former !== undefined && data.keeps_host_paths === true) return '';
   if (!isRelative(written) || data.restricted) return '';
   const leaveOut = (reason: string): string => {
     files.warn(mount.problem(`backups and rollbacks leave out ${source}, because ${reason}. ${ADVICE}`));

@@ -1,8 +1,6 @@
-import { formerDefaults } from '@incus/api/server/changed-defaults.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { config } from '../../entities/all.js';
-import { schemaVersion } from '../../migrations/migrate.js';
 import { remembered } from '../../store/remembered.js';
 import type { Tx, View } from '../../store/store.js';
 
@@ -19,9 +17,8 @@ export const readServerConfig = (view: View): ConfigMap =>
 /** As this replica has it: for what every request asks. */
 export const serverConfigNow = remembered(readServerConfig);
 
-/** The same with types and defaults, and without the keys of a single member. Until an upgrade is finalized, the former defaults hold. */
-export const readSettings = (view: View): ServerConfigValues =>
-  new ServerConfigValues({ ...formerDefaults(schemaVersion(view)), ...readServerConfig(view) });
+/** The same with types and defaults, and without the keys of a single member. */
+export const readSettings = (view: View): ServerConfigValues => new ServerConfigValues(readServerConfig(view));
 export const globalConfigNow = remembered(readSettings);
 
 /** An empty value removes a key. */

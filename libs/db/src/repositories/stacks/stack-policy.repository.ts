@@ -5,7 +5,6 @@ import { familyOf } from '@incus/api/server/stack-policy.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../../store/store.types.js';
 import { hasTable } from '../core/has-table.js';
-import { readSettings } from '../server/server-config.repository.js';
 
 export const POLICY_TABLE = 'applied_sets_config';
 
@@ -21,9 +20,6 @@ export interface PolicyRow {
 
 /** False while the cluster has members of release 0.4.0. */
 export const storesPolicy = (view: View): boolean => hasTable(view, POLICY_TABLE);
-
-/** As up to release 0.4.0, so an upgraded server has it (decision 138). */
-export const keepsServicesSeparate = (view: View): boolean => readSettings(view).bool('apply.separate_services');
 
 const COLUMNS = 'c.key, c.value, c.is_adopted AS isAdopted';
 const IS_POLICY = "c.key NOT GLOB 'volatile.*'";

@@ -97,12 +97,6 @@ describe('process 1 and its streams', () => {
     });
   });
 
-  test('with apply.keep_init a new service has an init and a terminal, unless its file refuses one', async () => {
-    const server = { layoutOf: async () => ({ own_networks: true, reason: '', earlier_services: [], keeps_init: true }) };
-    expect(await service('tty: true', '', server)).toEqual(await service('', '', withEarlier('web')));
-    expect((await service('init: false', '', server)).config).toMatchObject({ 'oci.init': 'false', 'oci.tty': 'true' });
-  });
-
   test('an earlier service stays as it is, with a warning, until its owner sets oci.init', async () => {
     expect(await service('init: false, tty: true', '', withEarlier('web'))).toEqual(await service(''));
     expect(warnings).toEqual([expect.stringContaining('incus stack down app')]);

@@ -9,13 +9,12 @@ import {
 } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import { findInstanceById, patchInstanceConfig, updateInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
-import { ownLabel } from '@incus/api/instances/service-placement.js';
 import { withConfig } from '../../core/with-config.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { InstanceVolumeSnapshots } from '../../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { eventOf } from '../../core/instance-events.js';
-import { leavesStack, requireMovePlacement } from '../../core/placement-rules.js';
+import { requireMovePlacement } from '../../core/placement-rules.js';
 import { type PlannedMove, moveOf } from './move-planner.js';
 import { Participants } from '../../../core/changes/participants.js';
 import { followRenames, withRenames } from '../../core/renamed-references.js';
@@ -58,9 +57,7 @@ export class MoveRecords {
     const { from, to } = plan;
     const after = withRenames(tx, instance, withConfig(plan.after, changes));
     const kept = new Set(plan.snapshots.map((snapshot) => snapshot.id));
-    const judged = { before: instance, after, isScheduled: plan.isScheduled };
-    requireMovePlacement(tx, judged, move.targetNodeId);
-    const label = leavesStack(tx, judged, move.targetNodeId) ? ownLabel(instance.id) : {};
+    requireMovePlacement(tx, { before: instance, after, isScheduled: plan.isScheduled }, move.targetNodeId);
     // First, because the move of a dependent volume then changes the disks of these snapshots.
     if (to.pool !== from.pool)
       for (const { id, devices } of plan.snapshots)
@@ -74,7 +71,7 @@ export class MoveRecords {
     }
     commitMove(tx, move, from, to, after);
     await updateInstance(tx, instance.id, plan.profileProject, after);
-    patchInstanceConfig(tx, instance.id, { ...label, ...this.deadlines.afterMove(tx, instance, to.project) });
+    patchInstanceConfig(tx, instance.id, this.deadlines.afterMove(tx, instance, to.project));
     tx.emit(eventOf(caller, 'instance-updated', after));
   }
 

@@ -80,8 +80,6 @@ export interface ClusterFacts {
   readonly listeners?: readonly ListenerFacts[];
   readonly routes?: RouteFacts;
   readonly stacks?: StackFacts;
-  /** The setting `health.basic_status`. */
-  readonly hasBasicStatus?: boolean;
   readonly credentials: readonly Credential[];
   readonly notificationTargets?: readonly { readonly name: string; readonly error: string }[];
   /** Those that are neither acknowledged nor resolved. */

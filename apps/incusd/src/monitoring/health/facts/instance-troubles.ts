@@ -30,7 +30,7 @@ function wantedOf(view: View, record: InstanceRecord): Wanted | undefined {
   const exitStatus = Number(config[EXIT_STATUS_KEY] ?? 0);
   const failure = failedEndOf(view, record);
   if (!wasStarted && exitStatus === 0 && failure === undefined) return undefined;
-  return { project, name, wasStarted, exitStatus, failure, startsByItself: wasStarted && wantsAutostart(view, record) };
+  return { project, name, wasStarted, exitStatus, failure, startsByItself: wasStarted && wantsAutostart(record) };
 }
 
 const byName = (a: Wanted, b: Wanted): number => ((a.project === b.project ? a.name < b.name : a.project < b.project) ? -1 : 1);

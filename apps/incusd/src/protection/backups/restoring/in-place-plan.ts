@@ -1,5 +1,4 @@
 /** Works out what a restore in place replaces. It changes nothing. */
-import { readSettings } from '@incus/db/repositories/server/server-config.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { RepositoryBackupRestorePost } from '@incus/api/storage/backup-repository.js';
 import { Store } from '@incus/db/store/store.js';
@@ -104,17 +103,13 @@ async function planPaths(
   store: Store,
   nodeId: number,
   mounts: readonly Mount[],
-  { caller, found, post, work }: InPlaceOrder,
+  { caller, found, post }: InPlaceOrder,
 ): Promise<InPlacePlan['paths']> {
   const included = store.readNow((view) => includedPaths(view, mounts));
   const planned = [];
   for (const part of found.backup.volumes ?? []) {
     const options = post.devices?.[part.device] ?? {};
     if (!part.path || options['type'] === 'none') continue;
-    if (!options['source'] && store.readNow(readSettings).bool('instances.keep_host_paths')) {
-      work.warn(`${part.path} stays as it is, because the server has instances.keep_host_paths`);
-      continue;
-    }
     const path = options['source']
       ? store.readNow((view) => hostTargetOf(view, caller, part, options))
       : included.find((one) => one === part.path);

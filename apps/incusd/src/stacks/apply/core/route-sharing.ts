@@ -6,7 +6,6 @@ import { conflict } from '@incus/base/fault.js';
 import { because } from '@incus/base/refusal.js';
 import { type RouteClaim, routeClaimsOfInstance } from '@incus/db/repositories/ingress/routes.repository.js';
 import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
-import { readSettings } from '@incus/db/repositories/server/server-config.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { claimsOfRoute, sharersText, sharingText } from '../../../instances/core/shared-routes.js';
 import { objectsOfStacks } from '../../../projects/stacks/stack-objects.js';
@@ -44,7 +43,7 @@ export class RouteSharing {
       if (others.length === 0) continue;
       // One that was added by hand comes back after the stack was down, and no file can give it an option.
       const isDescribed = routesExcept([route], routesOf(wanted.config)).length === 0;
-      if (isDescribed && !isTrue(route.options?.shared) && !scene.read(readSettings).bool('apply.share_routes'))
+      if (isDescribed && !isTrue(route.options?.shared))
         throw conflict(
           `Route ${quote(routeName(route))} is that of ${sharersText(caller, others)} already, so this stack would take a part of its requests. ` +
             waysOut(route, scene.facts.isCompose),

@@ -22,6 +22,9 @@ export interface Versions {
   readonly wanted: ApplyObject;
 }
 
+/** An unchanged file can change these: the names follow from the other services, and release 0.5.0 had a setting for the others. */
+const KEEP_THE_ROOT = ['oci.dns.names', 'oci.dns.resolver', 'oci.init', 'oci.stdin', 'oci.tty'];
+
 const localSource = (fingerprint: string): InstanceSource => ({ type: 'image', fingerprint, certificate: '', allow_inconsistent: false });
 
 /** The image that an instance was made from: in the cache, or else by its digest, because its tag may have moved. */
@@ -60,8 +63,7 @@ export async function freshRootSource(scene: Scene, images: InstanceImages, vers
 
 function isChangedService({ facts }: Scene, { stored, edited, wanted }: Versions): boolean {
   const isService = facts.isCompose && SERVICE_KEY in wanted.config && isApplication(stored.config);
-  // These follow from the other services.
-  const keys = restartKeys(stored, edited).filter((key) => key !== 'oci.dns.names' && key !== 'oci.dns.resolver');
+  const keys = restartKeys(stored, edited).filter((key) => !KEEP_THE_ROOT.includes(key));
   return isService && facts.isPartial !== true && keys.length > 0;
 }
 

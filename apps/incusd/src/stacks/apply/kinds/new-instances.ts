@@ -4,7 +4,6 @@ import { Inject, Injectable } from '@nestjs/common';
 import { INSTANCE_TYPES } from '@incus/drivers/instance/instance-types.js';
 import { APPLY_KEYS, type ApplyObject } from '@incus/api/server/apply.js';
 import { architectureId, architectureName, architectureOfNode } from '@incus/api/values/architecture.js';
-import { readSettings } from '@incus/db/repositories/server/server-config.repository.js';
 import { expand, findInstance, insertInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
@@ -115,8 +114,7 @@ export class NewInstances {
       await insertStorageVolume(tx, { ...common, pool, project, contentType: INSTANCE_TYPES[type].volumeContent, config: {} });
     });
     const lifetime = rehearsal.readNow((view) => plannedLifetime(getProject(view, project).config, wanted.config));
-    const keepsRoots = rehearsal.readNow(readSettings).bool('apply.keep_roots');
-    const recreates = !keepsRoots && scene.facts.isCompose && SERVICE_KEY in wanted.config && !(RECREATE_KEY in expanded.config);
+    const recreates = scene.facts.isCompose && SERVICE_KEY in wanted.config && !(RECREATE_KEY in expanded.config);
     const config =
       image === '' ? wanted.config : { ...wanted.config, ...(recreates && { [RECREATE_KEY]: 'true' }), [APPLY_KEYS.image]: image };
     const body = { name, type, description, ephemeral, config, devices, profiles, architecture: wanted.architecture };

@@ -3,7 +3,6 @@ import type { ApplyObject } from '@incus/api/server/apply.js';
 import { isHostDataDisk } from '@incus/api/server/stack.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
-import { readSettings } from '@incus/db/repositories/server/server-config.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Checkpoint } from '@incus/db/repositories/stacks/stacks.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
@@ -77,8 +76,7 @@ export function hostPathChoices(
       readOnlyExclusions.find((other) => other !== source && isWithin(other, source));
     if (excluded !== undefined) return `${excluded === source ? 'it' : excluded} has source.backup=false`;
     const isIncluded = sources.some((other) => isWithin(source, other) && choicesOf(other).some(isTrue));
-    const byDefault = readSettings(view).bool('instances.keep_host_paths') ? 'the server has instances.keep_host_paths' : undefined;
-    return hostPathObstacle(view, services, source) ?? (isIncluded ? byDefault : 'its disk lacks source.backup=true');
+    return hostPathObstacle(view, services, source) ?? (isIncluded ? undefined : 'its disk lacks source.backup=true');
   };
   return new Map(sources.map((source) => [source, obstacleTo(source)]));
 }

@@ -20,8 +20,6 @@ interface Update {
   readonly services: readonly Service[];
   /** What a service can write before or after the update. */
   readonly dataOf: (name: string) => Data;
-  /** The server has `apply.rewind_all`. */
-  readonly rewindsAll: boolean;
 }
 
 export interface RollbackChoice {
@@ -53,7 +51,7 @@ const hasSome = (data: Data, of: Data): boolean =>
   data.volumes.some((id) => of.volumes.includes(id)) || data.sources.some((path) => of.sources.some((other) => overlap(path, other)));
 
 export function chooseRollback(update: Update): RollbackChoice {
-  const { plan, objects, services, dataOf, rewindsAll } = update;
+  const { plan, objects, services, dataOf } = update;
   const wanted = objects.filter(({ kind }) => kind === 'instance');
   const graph = [...services.map(({ object }) => object), ...wanted];
   const names = [...new Set(graph.map(({ name }) => name))];
@@ -64,7 +62,6 @@ export function chooseRollback(update: Update): RollbackChoice {
     });
   const restoring = names.filter((name) => choiceOf(name) === 'restore');
   const keeping = names.filter((name) => choiceOf(name) === 'keep');
-  if (rewindsAll && restoring.length === 0 && keeping.length === 0) return RESTORES_ALL;
   const changes = plan.changes.filter(({ kind }) => kind === 'instance');
   const migrations = changes.filter(
     (change) => starts(change) && wanted.some(({ name, state }) => name === change.name && state === 'once'),
@@ -78,14 +75,13 @@ export function chooseRollback(update: Update): RollbackChoice {
       sources: sources.filter((path) => !guarded.sources.some((other) => overlap(path, other))),
     };
   };
-  const restored = unguardedOf(rewindsAll ? names : [...exposed, ...restoring]);
+  const restored = unguardedOf([...exposed, ...restoring]);
   const all = joined(names.map(dataOf));
   const keeps = {
     volumes: [...new Set(all.volumes)].filter((id) => !restored.volumes.includes(id)),
     sources: [...new Set(all.sources)].filter((path) => !restored.sources.some((other) => isWithin(path, other))),
   };
-  const shielded = rewindsAll ? unguardedOf(restoring) : restored;
-  const writers = names.filter((name) => hasSome(dataOf(name), shielded));
+  const writers = names.filter((name) => hasSome(dataOf(name), restored));
   const gated = withDependents(graph, writers).filter((name) => !keeping.includes(name));
   return { keeps, waiting: waitingServices(update, graph, { writers, keeping }), gate: gateOf(gated, services, wanted) };
 }

@@ -6,7 +6,6 @@ import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/projec
 import { findNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findStack, type Kept, type KeptData } from '@incus/db/repositories/stacks/stacks.repository.js';
-import { readSettings } from '@incus/db/repositories/server/server-config.repository.js';
 import { schemaVersion } from '@incus/db/migrations/migrate.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume-rows.js';
@@ -100,9 +99,8 @@ export function updateScope(
   };
   const described = servicesOf(view, caller.project, set, findStack(view, caller.project, set)?.written ?? {});
   const visible = described.filter(({ instance }) => services.some(({ id }) => id === instance.id));
-  const rewindsAll = readSettings(view).bool('apply.rewind_all');
   const isKnownToAll = schemaVersion(view) >= NEWER_FEATURES.keptData;
-  const choice = isKnownToAll ? chooseRollback({ plan, objects, services: visible, dataOf, rewindsAll }) : RESTORES_ALL;
+  const choice = isKnownToAll ? chooseRollback({ plan, objects, services: visible, dataOf }) : RESTORES_ALL;
   const ofChoice = choiceNotes({ project: caller.project, name: set }, nameOf(first), { ...covered, ...choice });
   return { ...covered, ...choice, notes: [...notes, ...ofChoice] };
 }

@@ -1,0 +1,39 @@
+import type { HealthReport } from '@incus/api/cluster/health.js';
+import type { UpgradeState } from '@incus/api/cluster/upgrade.js';
+import { type Route, ROUTES_EXTENSION } from '@incus/api/ingress/route.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import type { NotificationTarget } from '@incus/api/cluster/notification-target.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import type { IncusClient } from '@incus/client/incus-client.js';
+
+/** What a server says about itself before its upgrade. What its release lacks is empty. */
+export interface ServerFacts {
+  /** Of its database. */
+  readonly schema: number;
+  readonly members: UpgradeState['members'];
+  readonly config: ConfigMap;
+  readonly instances: readonly Instance[];
+  readonly routes: readonly Route[];
+  readonly health: Pick<HealthReport, 'findings' | 'notes'>;
+  readonly notificationTargets: readonly NotificationTarget[];
+}
+
+/** Release 0.1.0 does not report its schema. */
+const FIRST_RELEASE = { schema: 18, members: [] };
+
+/** @throws Error unless the client is an administrator, because a partial view would hide steps */
+export async function readServerFacts(client: IncusClient): Promise<ServerFacts> {
+  const { auth, config, api_extensions: extensions } = await client.server();
+  if (auth !== 'trusted' || !extensions.some((name) => name.startsWith('x_')))
+    throw new Error('This command needs a server of Incus in TypeScript that trusts this client');
+  const read = async <T>(extension: string, url: string, absent: T): Promise<T> =>
+    (await client.hasExtension(extension)) ? (await client.get<T>(url)).value : absent;
+  const { schema, members } = await read<Pick<UpgradeState, 'schema' | 'members'>>('x_upgrade', '/1.0/x-upgrade', FIRST_RELEASE);
+  const [instances, routes, health, notificationTargets] = await Promise.all([
+    read<Instance[]>('instance_all_projects', '/1.0/instances?recursion=1&all-projects=true', []),
+    read<Route[]>(ROUTES_EXTENSION, '/1.0/x-routes?recursion=1&all-projects=true', []),
+    read<ServerFacts['health']>('x_health', '/1.0/x-health', { findings: [] }),
+    read<NotificationTarget[]>('x_notifications', '/1.0/x-notification-targets?recursion=1', []),
+  ]);
+  return { schema, members, config: config ?? {}, instances, routes, health, notificationTargets };
+}

@@ -1,0 +1,183 @@
+/** The upgrade steps of this release. Each has a heading of the same title in `CHANGELOG.md`. */
+import { isPrivateName, parseDomains } from '@incus/api/ingress/domains.js';
+import type { Instance } from '@incus/api/instances/instance.js';
+import { APPLY_KEYS } from '@incus/api/server/apply.js';
+import { isHostDataDisk, SERVICE_KEY } from '@incus/api/server/stack.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
+import { isFalse, isTrue } from '@incus/api/values/go-text.js';
+import type { REMOVED_SETTINGS } from '@incus/api/values/removed-keys.js';
+import type { ServerFacts } from './server-facts.js';
+
+export interface UpgradeStep {
+  readonly title: string;
+  readonly action: string;
+  /** Names what the step concerns on a server. Absent if it concerns the scripts of every user. */
+  readonly find?: (facts: ServerFacts) => readonly string[];
+}
+
+type Finder = NonNullable<UpgradeStep['find']>;
+
+/** The schema of the previous release. */
+const PREVIOUS = 26;
+
+const inProject = (kind: string, name: string, project: string): string =>
+  project === 'default' ? `${kind} ${name}` : `${kind} ${name} (project ${project})`;
+const nameOf = ({ name, project }: Instance): string => inProject('instance', name, project);
+const servicesOf = ({ instances }: ServerFacts): Instance[] => instances.filter(({ config }) => SERVICE_KEY in config);
+
+/** The mark of an applied object is `PROJECT/SET URL`. */
+const stackOf = ({ config, project }: Instance): string =>
+  inProject('stack', /\/(?:compose\.)?(\S+)/.exec(config[APPLY_KEYS.set] ?? '')?.[1] ?? '', project);
+const stacksOf = (instances: readonly Instance[]): string[] => [...new Set(instances.map(stackOf))];
+
+const disksOf = (instances: readonly Instance[], isMeant: (disk: ConfigMap) => boolean): string[] =>
+  instances.flatMap((instance) =>
+    Object.entries(instance.expanded_devices ?? {})
+      .filter(([, device]) => device['type'] === 'disk' && isMeant(device))
+      .map(([name]) => `disk ${name} of ${nameOf(instance)}`),
+  );
+
+const isRewoundPath = (disk: ConfigMap): boolean => isHostDataDisk(disk) && !isTrue(disk['readonly']) && !isFalse(disk['source.backup']);
+
+const keysWith =
+  (values: ConfigMap): Finder =>
+  ({ config }) =>
+    Object.entries(values).flatMap(([key, value]) => (config[key] === value ? `key ${key}=${value}` : []));
+
+/** @param since The schema that brought the key. An older server has the former behaviour without it. */
+function removed(key: keyof typeof REMOVED_SETTINGS, since: number, objectsOf: Finder = () => []): Finder {
+  const former = key === 'ingress.private_visitors' ? 'false' : 'true';
+  return (facts) => {
+    const value = facts.config[key];
+    const setting = value === undefined ? `the default of ${key}` : `key ${key}=${value}`;
+    if (value === former || (value === undefined && facts.schema < since)) return [setting, ...objectsOf(facts)];
+    return [];
+  };
+}
+
+function olderMembers({ schema, members }: ServerFacts): string[] {
+  if (schema >= PREVIOUS) return [];
+  const older = members.filter((member) => member.name !== '' && member.schema < PREVIOUS);
+  return [`the database, which has schema ${schema}`, ...older.map(({ name, release }) => `member ${name} (${release})`)];
+}
+
+function openPrivateRoutes({ config, routes }: ServerFacts): string[] {
+  const domains = parseDomains(config['ingress.private_domains']);
+  const open = routes.filter(({ host, options }) => isPrivateName(host, domains) && options?.allow === undefined);
+  return open.map(({ name, project }) => inProject('route', name, project));
+}
+
+/** The problems that `health.basic_status` has made notes. */
+const HIDDEN_ERRORS = /^(host-check-failed|route-(?!dns).*|stack-interrupted|backup-incomplete)$/;
+
+export const UPGRADE_STEPS: readonly UpgradeStep[] = [
+  {
+    title: 'Releases before 0.5.0 need a stop',
+    action: 'Upgrade to 0.5.0 and finalize that first. Or stop every member, install, and reboot.',
+    find: olderMembers,
+  },
+  {
+    title: 'Restart the instances that 0.4.0 started',
+    action: 'Restart them before the upgrade.',
+    find: ({ health }) => health.findings.filter(({ x_code }) => x_code === 'instance-needs-restart').map(({ message }) => message),
+  },
+  {
+    title: 'Private names refuse public visitors',
+    action: 'Give the option allow=any to each route that must stay open.',
+    find: removed('ingress.private_visitors', 26, openPrivateRoutes),
+  },
+  {
+    title: 'Rollbacks keep confirmed writes',
+    action: 'Set user.compose.rollback=restore on each service whose data every rollback must rewind.',
+    find: removed('apply.rewind_all', 26, (facts) => stacksOf(servicesOf(facts))),
+  },
+  {
+    title: 'Rollbacks and restores include host paths',
+    action: 'Give source.backup=false to each disk that they must leave alone.',
+    find: removed('instances.keep_host_paths', 25, (facts) => disksOf(servicesOf(facts), isRewoundPath)),
+  },
+  {
+    title: 'The services of a stack stay together',
+    action: 'Stop a replicated service that must stay down. Give a service its own placement.label to move it alone.',
+    find: removed('apply.separate_services', 26, (facts) =>
+      servicesOf(facts)
+        .filter(({ expanded_config: config = {} }) => config['replication.members'] && isFalse(config['boot.autostart']))
+        .map(nameOf),
+    ),
+  },
+  {
+    title: 'Apply keeps what was added by hand',
+    action: 'Add --exact to scripts that must remove it.',
+    find: removed('apply.exact', 24, ({ instances }) => stacksOf(instances.filter(({ config }) => APPLY_KEYS.set in config))),
+  },
+  {
+    title: 'New stacks have networks of their own',
+    action: 'Expect the names STACK-SERVICE in scripts that create a stack, also after "incus stack down".',
+    find: removed('apply.plain_names', 24),
+  },
+  {
+    title: 'New services get fresh root disks',
+    action: 'Put the data of a new service on volumes, or give it user.compose.recreate=false.',
+    find: removed('apply.keep_roots', 25),
+  },
+  {
+    title: 'New services have no init and no terminal',
+    action: 'Add "init: true" or "tty: true" to each service that needs them.',
+    find: removed('apply.keep_init', 25, (facts) =>
+      servicesOf(facts)
+        .filter(({ config }) => isTrue(config['oci.init']) || isTrue(config['oci.stdin']))
+        .map(nameOf),
+    ),
+  },
+  {
+    title: 'A stack that is down keeps its files',
+    action: 'Add --volumes to scripts that must delete a stack.',
+    find: removed('apply.down_deletes_files', 25),
+  },
+  {
+    title: 'Stacks share a route only on request',
+    action: 'Give the option "shared" to a new route that a different instance has too.',
+    find: removed('apply.share_routes', 26),
+  },
+  {
+    title: 'Health reports every error',
+    action: 'Fix these problems first if a monitor reads the status of health.',
+    find: removed('health.basic_status', 26, ({ health }) =>
+      (health.notes ?? []).filter(({ x_code = '' }) => HIDDEN_ERRORS.test(x_code)).map(({ message }) => message),
+    ),
+  },
+  {
+    title: 'Notifications have the state closed',
+    action: 'Let the receivers of webhooks end an alert for that state too.',
+    find: removed('notifications.always_resolved', 25, ({ notificationTargets }) =>
+      notificationTargets.filter(({ type }) => type === 'webhook').map(({ name }) => `notification target ${name}`),
+    ),
+  },
+  {
+    title: 'Imports refuse guests that would not work',
+    action: 'Add --force to scripts that import such guests.',
+    find: removed('instances.import.force', 25),
+  },
+  {
+    title: 'Mount options must take effect',
+    action: 'Remove the options that "incus admin verify" names before you change such a disk.',
+    find: removed('instances.disk.any_options', 26, ({ instances }) => disksOf(instances, (disk) => 'raw.mount.options' in disk)),
+  },
+  {
+    title: 'Healing waits after a cold start',
+    action: 'If healing must not wait, set the key again after the upgrade.',
+    find: keysWith({ 'cluster.cold_start_wait': '0' }),
+  },
+  {
+    title: 'Three keys keep their values',
+    action: 'Unset each to get the behaviour of a new server.',
+    find: keysWith({ 'audit.max_records': '0', 'cluster.healing_stalled_pools': 'false', 'instances.disk.later_mounts': 'true' }),
+  },
+  {
+    title: 'A manual schema step has one key',
+    action: 'Set cluster.upgrade_finalize=manual before the upgrade.',
+    find: keysWith({ 'user.cluster.upgrade_finalize': 'manual' }),
+  },
+  { title: 'Export does not overwrite a file', action: 'Add --force to scripts that reuse a name.' },
+  { title: 'Info hides secrets', action: 'Add --show-sensitive to scripts that read them.' },
+];
