@@ -194,7 +194,7 @@ describeIf(hasGateway(), 'needs radosgw')('cephobject', () => {
       cluster.member(1).ok(['storage', 'create', 'local', 'dir'], { client: 'ours' });
       on(2, 'export', 's3', 'first', file);
       bucket('import', 'local', file);
-      bucket('export', 'local', 'first', file);
+      bucket('export', 'local', 'first', file, '--force');
       bucket('import', 's3', file, 'second');
       expect(keyOf('second')['access-key']).not.toBe(keyOf('first')['access-key']);
       const copy = programsOf('second');

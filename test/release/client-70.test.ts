@@ -149,9 +149,9 @@ withStock('files', () => {
 });
 
 describe('small flags', () => {
-  test('export overwrites unless --force=false', () => {
-    ok('incus export c1 c1.tar; incus export c1 c1.tar; incus export c1 c1.tar --force --root-only');
-    expect(refusal('incus export c1 c1.tar --force=false')).toContain('already exists');
+  test('export overwrites a file only with --force', () => {
+    ok('incus export c1 c1.tar; incus export c1 c1.tar --force --root-only');
+    expect(refusal('incus export c1 c1.tar')).toContain('already exists');
   });
 
   test('an ISO volume is exported as its ISO', () => {
@@ -166,10 +166,10 @@ describe('small flags', () => {
     expect(shown).toBe('"default\nsecond"\nAll profiles removed from c2\nc2,\n');
   });
 
-  test('info hides secrets with --show-sensitive=false', () => {
+  test('info shows secrets only with --show-sensitive', () => {
     ok('incus config set user.token=hidden');
-    expect(ok('incus info')).toContain('user.token: hidden');
-    expect(ok('incus info --show-sensitive=false')).toMatch(/user.token: SENSITIVE\napi_extensions_count: \d+\n[^]* certificate: ""/);
+    expect(ok('incus info --show-sensitive')).toContain('user.token: hidden');
+    expect(ok('incus info')).toMatch(/user.token: SENSITIVE\napi_extensions_count: \d+\n[^]* certificate: ""/);
   });
 
   test('generated metadata can be imported', () => {

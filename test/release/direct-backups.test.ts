@@ -29,7 +29,7 @@ test('an export fails when its member is killed, and the older file stays', asyn
   const partial = (): string[] => readdirSync(dir).filter((name) => name.startsWith('.incus-partial-'));
   writeFileSync(file, 'older');
   // xz is slow enough for the kill to come in the middle.
-  const exporting = cluster.member(1).incusInBackground(['export', 'c', file, '--compression=xz -T1']);
+  const exporting = cluster.member(1).incusInBackground(['export', 'c', file, '--force', '--compression=xz -T1']);
   await until(() => partial().length > 0, 20_000, 'the download to begin');
   await cluster.member(2).crash();
   expect([await exporting, readFileSync(file, 'utf8'), partial()]).toEqual([1, 'older', []]);

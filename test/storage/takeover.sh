@@ -55,6 +55,7 @@ write() { # POOL FOLDER VOLUME TEXT
 }
 # The first lines of the disks in an export: those of the snapshots, then that of the volume.
 exported() {
+  rm -f /mnt/export.tar
   "$@" /mnt/export.tar --compression=none >/dev/null
   tar -xf /mnt/export.tar --wildcards '*.img' --to-command='head -n 1; cat >/dev/null' | xargs
 }

@@ -50,7 +50,7 @@ for kind in $KINDS; do
   daemon=$!
   incus admin waitready --timeout=600
   is "$(incus exec c1 -- cat /data/file)" three
-  incus export c1 /mnt/c1.tar.gz >/dev/null
+  incus export c1 /mnt/c1.tar.gz --force >/dev/null
   incus delete --force c1 c2
   incus import /mnt/c1.tar.gz c3 --storage "$kind" >/dev/null
   incus start c3
@@ -80,7 +80,7 @@ for kind in $KINDS; do
   is "$(noted virtual-machines/v2)" two
   incus snapshot restore v1 first
   is "$(noted virtual-machines/v1)" one
-  incus export v1 /mnt/v1.tar.gz >/dev/null
+  incus export v1 /mnt/v1.tar.gz --force >/dev/null
   incus storage volume copy "$kind/disk" "$kind/copied"
   incus delete --force v1 v2
   incus import /mnt/v1.tar.gz v3 --storage "$kind" >/dev/null

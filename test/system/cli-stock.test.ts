@@ -121,7 +121,6 @@ describeIf(possible, 'needs root and stock Incus 6.0')('our command line and the
       'list v.l.power=RUNN.* -c n',
       'list ^r.*n$ -c n',
       'list run -- -c',
-      'info',
       'info run',
       'info off',
       'info --resources',
@@ -144,6 +143,10 @@ describeIf(possible, 'needs root and stock Incus 6.0')('our command line and the
         return;
       }
       expect(expectSame(line).status).toBe(0);
+    });
+
+    test('incus info, whose secrets the client of 6.0 shows without a flag', () => {
+      expect(run('ours', 'info --show-sensitive')).toEqual(run('stock', 'info'));
     });
 
     test('incus operation list', async () => {

@@ -47,8 +47,8 @@ test.each([true, false])('a backup restores device nodes only in a privileged co
   const name = `b-${privileged}`;
   daemon.ok(['create', 'bb', name, '-c', `security.privileged=${privileged}`]);
   plantNode(inVolume(`containers/${name}`, 'rootfs/node'));
-  daemon.ok(['export', name, join(work, 'b.tar.gz')]);
-  daemon.ok(['import', join(work, 'b.tar.gz'), `${name}2`]);
+  daemon.ok(['export', name, join(work, `${name}.tar.gz`)]);
+  daemon.ok(['import', join(work, `${name}.tar.gz`), `${name}2`]);
   expect(existsSync(inVolume(`containers/${name}2`, 'rootfs/node'))).toBe(privileged);
 });
 

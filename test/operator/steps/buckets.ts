@@ -47,7 +47,7 @@ export const BUCKET_STEPS: Record<string, StepKind> = {
     choose(choice) {
       const [place, file] = [oneOf(choice), newFile(choice)];
       return {
-        command: `storage bucket export ${place.pool} ${place.name} ${file} ${onMember(place)}`,
+        command: `storage bucket export ${place.pool} ${place.name} ${file} --force ${onMember(place)}`,
         effect: (world, archive) => (archive.bucketExports[file] = { ...get(world.buckets, volumeKey(place)) }),
       };
     },

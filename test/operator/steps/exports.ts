@@ -55,7 +55,7 @@ export const EXPORT_STEPS: Record<string, StepKind> = {
     choose(choice) {
       const [{ key, ...place }, file] = [choice.instance(), newFile(choice)];
       return {
-        command: `export ${place.name} ${file} ${inProject(place)}`,
+        command: `export ${place.name} ${file} --force ${inProject(place)}`,
         effect(world, archive) {
           const instance = get(world.instances, key);
           archive.instanceExports[file] = { instance: copyOf(instance, {}), volumes: structuredClone(dependentsOf(world, instance)) };
@@ -76,7 +76,7 @@ export const EXPORT_STEPS: Record<string, StepKind> = {
     choose(choice) {
       const [{ key, ...place }, file] = [choice.volume(), newFile(choice)];
       return {
-        command: `storage volume export ${place.pool} ${place.name} ${file} ${onMember(place)}`,
+        command: `storage volume export ${place.pool} ${place.name} ${file} --force ${onMember(place)}`,
         effect: (world, archive) => (archive.volumeExports[file] = structuredClone(get(world.volumes, key))),
       };
     },

@@ -8,7 +8,7 @@ import type { IncusClient } from '@incus/client/incus-client.js';
 import { path, readBody } from '@incus/client/incus-client.js';
 import { CodedError } from '../coded-error.js';
 import { command } from '../cli/command.js';
-import { boolFlag, onFlag, parseFlagBool, textFlag } from '../cli/flags.js';
+import { boolFlag, parseFlagBool, textFlag } from '../cli/flags.js';
 import { ifFound } from '../cli/if-found.js';
 import { isZeroTime, localDate, localDateOrEmpty } from '../output/dates.js';
 import { byBytes } from '../output/go-text.js';
@@ -40,7 +40,7 @@ incus info [<remote>:] [--resources]
     'show-access': boolFlag("Show the instance's access list"),
     'show-log': textFlag("Show the instance's recent log entries, or the named log file", { bare: 'default' }),
     'show-stops': boolFlag('Show only why the instance stopped or restarted, also after its deletion'),
-    'show-sensitive': onFlag("Show the server's secret settings, certificate and API extensions"),
+    'show-sensitive': boolFlag("Show the server's secret settings, certificate and API extensions"),
     resources: boolFlag('Show the resources available to the server'),
     target: textFlag('Cluster member name'),
   },

@@ -8,19 +8,13 @@ import { ALL_FLAG, GLOBAL_FLAGS } from '../cli/global-flags.js';
 import { findCommand, resolve } from '../cli/resolve.js';
 import { COMMANDS } from './tree.js';
 
-const KEPT_DEFAULT = 'The default of our earlier releases stays';
-
 /** Every difference, with its reason. */
 const KNOWN: Readonly<Record<string, string>> = {
   'launch: alias init': 'In the stock client, too, "init" runs "create"',
   'low-level: alias debug': 'It is a command of its own, with the subcommands of Incus 6.0',
   'remote set-urls: alias set-url': 'It is a command of its own, which stores one URL unchanged',
   'low-level secureboot import: <instance> pk': 'The stock help shows the file as optional, but its parser requires it',
-  'export: default of --force': KEPT_DEFAULT,
-  'info: default of --show-sensitive': KEPT_DEFAULT,
-  'network list-allocations: default of --columns': KEPT_DEFAULT,
-  'storage bucket export: default of --force': KEPT_DEFAULT,
-  'storage volume export: default of --force': KEPT_DEFAULT,
+  'network list-allocations: default of --columns': 'Scripts read the columns of Incus 6.0 by their position',
   'remote add: default of --protocol': 'An empty protocol stands for "incus"',
 };
 

@@ -2,8 +2,7 @@ import { existsSync } from 'node:fs';
 import { command } from '../../cli/command.js';
 import { quoted } from '../../output/go-text.js';
 import { Progress } from '../../output/progress.js';
-import { download } from '../transfer/backup-file.js';
-import { isStandardOutput } from '../transfer/save-reply.js';
+import { isStandardOutput, saveReply } from '../transfer/save-reply.js';
 
 export const supportBundle = command({
   name: 'support-bundle',
@@ -26,7 +25,7 @@ It needs no quorum. Members that do not answer are named and left out.`,
     const { client } = await cli.resource(remote);
     await client.requireExtension('x_support_bundle');
     const progress = new Progress(cli.quiet || isStandardOutput(file), (state) => `Saving the support bundle: ${state}`);
-    await download(client, '/1.0/x-support-bundle', file, progress, 'wx');
+    await saveReply(await client.stream('GET', '/1.0/x-support-bundle'), file, progress, false);
     progress.done(`Support bundle saved as ${file}`);
   },
 });

@@ -3,7 +3,7 @@ import { path } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, textFlag } from '../../cli/flags.js';
 import { quoted } from '../../output/go-text.js';
-import { exportBackup, overwriteFlag, requireFreeTarget } from '../transfer/backup-file.js';
+import { exportBackup, overwriteFlag } from '../transfer/backup-file.js';
 
 export const exportInstance = command({
   name: 'export',
@@ -22,7 +22,6 @@ export const exportInstance = command({
   async run({ cli, args, flags }) {
     const { client, name } = await cli.resource(args[0]!);
     const file = args[1] ?? `${name}.backup`;
-    requireFreeTarget(file, flags.force);
     await exportBackup({
       client,
       url: path`/1.0/instances/${name}/backups`,
@@ -33,6 +32,7 @@ export const exportInstance = command({
         compression_algorithm: flags.compression,
       },
       file,
+      mayOverwrite: flags.force,
       quiet: cli.quiet,
       preparing: 'Backing up instance',
       exporting: 'Exporting the backup',
@@ -41,7 +41,10 @@ export const exportInstance = command({
     });
     if (args[1] !== undefined) return;
     const named = name + archiveExtension(file);
-    if (!flags.force && existsSync(named)) throw new Error(`Target path ${quoted(named)} already exists. The backup is in ${quoted(file)}`);
+    if (!flags.force && existsSync(named))
+      throw new Error(
+        `Target path ${quoted(named)} already exists. The new export is in ${quoted(file)}. Rename it, or use --force next time`,
+      );
     renameSync(file, named);
   },
 });

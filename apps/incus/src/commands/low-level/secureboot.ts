@@ -9,7 +9,7 @@ import { type Column, parseColumns, rowsOf } from '../../output/columns.js';
 import { byColumns } from '../../output/natural-sort.js';
 import { checkListFormat, printListing } from '../../output/render.js';
 import { print } from '../../output/stdio.js';
-import { requireFreeTarget } from '../transfer/backup-file.js';
+import { requireFreeTarget } from '../transfer/save-reply.js';
 import { isStandardOutput } from '../transfer/save-reply.js';
 import { DATABASE_USAGE, SignatureDatabase } from './signature-database.js';
 import {

@@ -1,7 +1,7 @@
 import { path } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
 import { textFlag } from '../../cli/flags.js';
-import { exportBackup, importBackup, overwriteFlag, requireFreeTarget, requireReadable } from '../transfer/backup-file.js';
+import { exportBackup, importBackup, overwriteFlag, requireReadable } from '../transfer/backup-file.js';
 import { BUCKET } from './bucket-kind.js';
 import { locate } from '../objects/kind.js';
 
@@ -30,12 +30,12 @@ export const exportBucket = command({
     const { client, url } = await locate(BUCKET, cli, args, flags.target);
     await client.requireExtension('storage_bucket_backup');
     const file = args[2] ?? `${args[1]}${EXTENSIONS[flags.compression.split(' ')[0] ?? ''] ?? '.tar.gz'}`;
-    requireFreeTarget(file, flags.force);
     await exportBackup({
       client,
       url: `${url}/backups`,
       options: { compression_algorithm: flags.compression },
       file,
+      mayOverwrite: flags.force,
       quiet: cli.quiet,
       preparing: 'Backing up storage bucket',
       exporting: 'Exporting backup of storage bucket',

@@ -2,7 +2,7 @@ import type { StorageVolume } from '@incus/api/storage/storage-volume.js';
 import { type IncusClient, path } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, textFlag } from '../../cli/flags.js';
-import { exportBackup, importBackup, overwriteFlag, requireFreeTarget, requireReadable } from '../transfer/backup-file.js';
+import { exportBackup, importBackup, overwriteFlag, requireReadable } from '../transfer/backup-file.js';
 import { parseVolume, volumeUrlOf } from './volume-name.js';
 
 const target = textFlag('Cluster member name');
@@ -32,12 +32,12 @@ export const exportVolume = command({
       compression_algorithm: flags.compression,
     };
     const file = args[2] ?? (await usualFile(client, pool, name));
-    requireFreeTarget(file, flags.force);
     await exportBackup({
       client,
       url,
       options,
       file,
+      mayOverwrite: flags.force,
       quiet: cli.quiet,
       preparing: 'Backing up storage volume',
       exporting: 'Exporting the backup',

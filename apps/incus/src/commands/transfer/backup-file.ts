@@ -1,63 +1,26 @@
-import { closeSync, createReadStream, existsSync, openSync, rmSync, statSync } from 'node:fs';
-import { open } from 'node:fs/promises';
+import { closeSync, createReadStream, openSync, statSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import type { Operation } from '@incus/api/server/operation.js';
 import { messageOf } from '@incus/base/fault.js';
 import { type IncusClient, path } from '@incus/client/incus-client.js';
 import { RunningOperation } from '@incus/client/running-operation.js';
 import { CodedError } from '../../coded-error.js';
-import { onFlag } from '../../cli/flags.js';
+import { boolFlag } from '../../cli/flags.js';
 import { eventsFor, runOperation, waitFor } from '../../cli/wait.js';
-import { quoted } from '../../output/go-text.js';
 import { Progress } from '../../output/progress.js';
-import { printRaw, printWarning } from '../../output/stdio.js';
+import { printWarning } from '../../output/stdio.js';
 import { systemErrorText } from '../../output/system-error.js';
 import { transferProgress } from '../../output/transfer-progress.js';
-import { BrokenDownload, isStandardOutput, saveReply } from './save-reply.js';
+import { BrokenDownload, isStandardOutput, requireFreeTarget, saveReply } from './save-reply.js';
 
 export const isStandardInput = (file: string): boolean => ['-', '/dev/stdin', '/dev/fd/0', '/proc/self/fd/0'].includes(file);
-
-/** Saves what a URL serves, in a file that only its owner may read, or on standard output. A partial file is removed. */
-export async function download(
-  client: IncusClient,
-  url: string,
-  target: string,
-  progress: Progress,
-  flags: 'w' | 'wx' = 'w',
-): Promise<void> {
-  const reply = await client.stream('GET', url);
-  const total = Number(reply.headers['content-length'] ?? 0) || undefined;
-  const onBytes = transferProgress(progress);
-  if (isStandardOutput(target)) {
-    for await (const chunk of reply) printRaw(chunk as Buffer);
-    return;
-  }
-  const file = await open(target, flags, 0o600);
-  try {
-    for await (const chunk of reply) {
-      await file.writeFile(chunk as Buffer);
-      onBytes((chunk as Buffer).length, total);
-    }
-  } catch (error) {
-    if ((await file.stat()).isFile()) rmSync(target, { force: true });
-    throw error;
-  } finally {
-    await file.close();
-  }
-}
 
 /** Fails early if the file is missing or unreadable. A named pipe is not opened: its writer would take that for the reader. */
 export function requireReadable(file: string): void {
   if (!isStandardInput(file) && !statSync(file, { throwIfNoEntry: false })?.isFIFO()) closeSync(openSync(file, 'r'));
 }
 
-export const overwriteFlag = onFlag('Overwrite an existing file', 'f');
-
-/** @throws Error if the file exists and must not be overwritten. */
-export function requireFreeTarget(file: string, mayOverwrite: boolean): void {
-  if (!mayOverwrite && !isStandardOutput(file) && existsSync(file))
-    throw new CodedError('target-exists', `Target path ${quoted(file)} already exists`);
-}
+export const overwriteFlag = boolFlag('Overwrite an existing file', 'f');
 
 export interface Upload {
   readonly chunks: AsyncIterable<Buffer>;
@@ -118,6 +81,7 @@ export interface BackupExport {
   /** What the backup has besides a name and an end. */
   readonly options: Readonly<Record<string, unknown>>;
   readonly file: string;
+  readonly mayOverwrite: boolean;
   readonly quiet: boolean;
   /** As in "Backing up storage volume: 10%". */
   readonly preparing: string;
@@ -129,6 +93,7 @@ export interface BackupExport {
 
 /** Saves a new backup in a file. Nothing stays on the server. */
 export async function exportBackup(wanted: BackupExport): Promise<void> {
+  requireFreeTarget(wanted.file, wanted.mayOverwrite);
   const quiet = wanted.quiet || isStandardOutput(wanted.file);
   const progress = new Progress(quiet, (state) => `${wanted.exporting}: ${state}`);
   if (await wanted.client.hasExtension('direct_backup')) await exportDirectly(wanted, progress);
@@ -137,14 +102,14 @@ export async function exportBackup(wanted: BackupExport): Promise<void> {
 }
 
 /** The server sends the backup while it packs it. */
-async function exportDirectly({ client, url, options, file, ...texts }: BackupExport, progress: Progress): Promise<void> {
+async function exportDirectly({ client, url, options, file, mayOverwrite, ...texts }: BackupExport, progress: Progress): Promise<void> {
   const reply = await client
     .stream('POST', url, { body: options, headers: { accept: 'application/octet-stream' } })
     .catch((error: unknown) => {
       throw new Error(`${texts.createFailed}: ${messageOf(error)}`, { cause: error });
     });
   try {
-    await saveReply(reply, file, progress);
+    await saveReply(reply, file, progress, mayOverwrite);
   } catch (error) {
     if (!(error instanceof BrokenDownload)) throw error;
     throw new Error(`${texts.fetchFailed}: ${(await failureOf(client, reply.headers['x-incus-operation'])) || error.message}`, {
@@ -172,10 +137,11 @@ async function exportStored(wanted: BackupExport, progress: Progress): Promise<v
   const backup = decodeURIComponent(done.resources?.['backups']?.[0]?.split('?')[0]!.split('/').pop() ?? '');
   const backupUrl = `${url}/${encodeURIComponent(backup)}`;
   try {
-    await download(client, `${backupUrl}/export`, wanted.file, progress);
+    await saveReply(await client.stream('GET', `${backupUrl}/export`), wanted.file, progress, wanted.mayOverwrite);
   } catch (error) {
     progress.done();
-    if (systemErrorText(error) !== undefined) throw error; // the local file failed, not the server
+    // The local file failed, not the server.
+    if (error instanceof CodedError || systemErrorText(error) !== undefined) throw error;
     throw new Error(`${wanted.fetchFailed}: ${messageOf(error)}`, { cause: error });
   } finally {
     const removal = client.operation('DELETE', backupUrl).then((operation) => operation.wait());

@@ -1,16 +1,26 @@
 import { randomBytes } from 'node:crypto';
-import { createWriteStream, existsSync, openSync, realpathSync, rmSync, type Stats, statSync } from 'node:fs';
+import { createWriteStream, existsSync, lstatSync, openSync, realpathSync, rmSync, type Stats, statSync } from 'node:fs';
 import { chmod, chown, rename } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { messageOf } from '@incus/base/fault.js';
+import { CodedError } from '../../coded-error.js';
+import { quoted } from '../../output/go-text.js';
 import type { Progress } from '../../output/progress.js';
 import { printRaw } from '../../output/stdio.js';
 import { transferProgress } from '../../output/transfer-progress.js';
 
 /** Whether data goes to standard output, where nothing else may be printed then. */
 export const isStandardOutput = (file: string): boolean => ['-', '/dev/stdout', '/dev/fd/1', '/proc/self/fd/1'].includes(file);
+
+/** A pipe or a terminal has no content to lose. @throws Error if the file exists and must not be overwritten */
+export function requireFreeTarget(file: string, mayOverwrite: boolean): void {
+  if (mayOverwrite || isStandardOutput(file) || lstatSync(file, { throwIfNoEntry: false }) === undefined) return;
+  const stats = statSync(file, { throwIfNoEntry: false });
+  if (stats?.isFIFO() || stats?.isCharacterDevice()) return;
+  throw new CodedError('target-exists', `Target path ${quoted(file)} already exists`);
+}
 
 /** The connection ended before the body did. */
 export class BrokenDownload extends Error {}
@@ -20,8 +30,9 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 /**
  * Saves a download in a file or on standard output. The file gets its name when it is complete, so a broken download leaves an
  * existing file as it was. Only its owner may read a new file.
+ * @param mayOverwrite False: a file that appears during the download stays too.
  */
-export async function saveReply(reply: IncomingMessage, target: string, progress: Progress): Promise<void> {
+export async function saveReply(reply: IncomingMessage, target: string, progress: Progress, mayOverwrite = true): Promise<void> {
   const chunks = chunksOf(reply, progress);
   try {
     if (isStandardOutput(target)) {
@@ -29,7 +40,8 @@ export async function saveReply(reply: IncomingMessage, target: string, progress
       return;
     }
     const existing = statSync(target, { throwIfNoEntry: false });
-    if (existing === undefined || existing.isFile()) await replaceFile(chunks, existing ? realpathSync(target) : target, existing);
+    const file = existing?.isFile() ? realpathSync(target) : target;
+    if (existing === undefined || existing.isFile()) await replaceFile(chunks, file, existing, mayOverwrite);
     else await pipeline(chunks, createWriteStream(target));
   } finally {
     reply.destroy();
@@ -51,7 +63,7 @@ async function* chunksOf(reply: IncomingMessage, progress: Progress): AsyncGener
   }
 }
 
-async function replaceFile(chunks: AsyncIterable<Buffer>, file: string, existing: Stats | undefined): Promise<void> {
+async function replaceFile(chunks: AsyncIterable<Buffer>, file: string, existing: Stats | undefined, mayOverwrite: boolean): Promise<void> {
   const partial = join(dirname(file), `.incus-partial-${randomBytes(6).toString('hex')}`);
   const onSignal = (signal: NodeJS.Signals): void => {
     rmSync(partial, { force: true });
@@ -61,6 +73,7 @@ async function replaceFile(chunks: AsyncIterable<Buffer>, file: string, existing
   try {
     await pipeline(chunks, createWriteStream(partial, { fd: openSync(partial, 'wx', 0o600) }));
     if (existing !== undefined) await inherit(partial, existing);
+    requireFreeTarget(file, mayOverwrite);
     await rename(partial, file);
   } catch (error) {
     // The user knows the file by its final name.
