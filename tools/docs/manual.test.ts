@@ -159,7 +159,7 @@ describe('the real manual', () => {
       const [page, ...sections] = line.split(' ');
       return [`/${page}.html`, ...sections.map((section) => `/${page}.html#${section}`)];
     });
-    expect(addresses).toContain('/health.html#checks');
+    expect(addresses).toContain('/clusters/health.html#checks');
     expect(addresses.filter((address) => !hasContent(follow(out, '/', address)))).toEqual([]);
   });
 
