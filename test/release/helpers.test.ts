@@ -1,4 +1,4 @@
-/** Generated from the declarations of the helpers. The server begins on release 0.4.0, and each test builds on those before it. */
+/** Generated from the declarations of the helpers. The server begins on release 0.5.0, and each test builds on those before it. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -34,7 +34,7 @@ async function kill(processes: readonly ProcessIdentity[]): Promise<void> {
 }
 
 beforeAll(async () => {
-  site = await HelperSite.start(released('0.4.0'));
+  site = await HelperSite.start(released('0.5.0'));
   site.populate();
   for (const kind of PRESENT) await site.untilServes(kind);
 });
@@ -44,8 +44,7 @@ test('an upgrade replaces the helpers for which that interrupts nothing, and hea
   const outliving = PRESENT.filter((kind) => HELPER_KINDS[kind].owner !== 'daemon');
   const before = new Map(outliving.map((kind) => [kind, site.processesOf(kind)]));
   const ours = outliving.filter((kind) => HELPER_KINDS[kind].command.startsWith(SIDECAR));
-  // The resolver of release 0.4.0 has no connections to lose.
-  const replaced = outliving.filter((kind) => kind === 'resolver' || (ours.includes(kind) && HELPER_KINDS[kind].restart === 'always'));
+  const replaced = outliving.filter((kind) => ours.includes(kind) && HELPER_KINDS[kind].restart === 'always');
   const times = (): unknown => (JSON.parse(site.incus('query /1.0/instances/app/x-output?times=true')) as InstanceOutput).times;
   const timesBefore = times();
   const { sent, failures } = await new RouteClient(INGRESS_ADDRESS).underLoad('app.lan', async () => {
@@ -80,14 +79,14 @@ testUnless(ON_VERSION_2)("a container's helpers are in its cgroups", async () =>
 });
 
 describe.each([
-  ['after the upgrade', false, true],
-  ['while the daemon is down', true, false],
-  ['while the daemon runs', false, false],
-])('killed %s', (_when, isDaemonDown, isOfRelease) => {
+  ['after the upgrade', false],
+  ['while the daemon is down', true],
+  ['while the daemon runs', false],
+])('killed %s', (_when, isDaemonDown) => {
   for (const kind of KINDS) {
     const { owner, restart, serves, command } = HELPER_KINDS[kind];
-    // Without the kernel's vsock it is a device of QEMU, and release 0.4.0 has not recorded its port.
-    const isLost = restart === 'never' || (kind === 'vsock' && (isOfRelease || !existsSync('/dev/vhost-vsock')));
+    // Without the kernel's vsock it is a device of QEMU.
+    const isLost = restart === 'never' || (kind === 'vsock' && !existsSync('/dev/vhost-vsock'));
     testUnless(OBSTACLES[kind])(`${kind} ${isLost ? 'is reported as lost' : 'serves again'}`, async () => {
       await until(() => site.processesOf(kind).length > 0, PATIENCE_MS, `a process of kind ${kind}`);
       const processes = site.processesOf(kind);

@@ -11,7 +11,7 @@ import { until } from '../fixtures/until.js';
 import { released } from '../fixtures/upgrade/versions.js';
 import { ROOT } from '../harness/root.js';
 
-/** The guest `job` starts under release 0.4.0, and then gets entries for addresses and instances. Each test builds on those before it. */
+/** The guest `job` starts under release 0.5.0, and then gets entries for addresses and instances. Each test builds on those before it. */
 
 jest.setTimeout(300_000);
 const PATIENCE_MS = 5_000;
@@ -51,7 +51,7 @@ async function serve(key: string, page: string): Promise<void> {
 beforeAll(async () => {
   internet = await MockInternet.start(['good.test', 'other.test']);
   await internet.serveDefaults();
-  daemon = await TestDaemon.start({ name: 'egress-entries', installation: released('0.4.0') });
+  daemon = await TestDaemon.start({ name: 'egress-entries', installation: released('0.5.0') });
   ok(`image import ${(await networkedBusyboxImage(join(internet.directory, 'image'))).metadataPath} --alias busybox`);
   ok(`config set egress.nameservers=${INTERNET_ADDRESS}`);
   ok('storage create default dir');
@@ -69,10 +69,8 @@ afterAll(async () => {
   await daemon.dispose();
 });
 
-test('an upgrade from release 0.4.0 keeps stand-in addresses, open connections and refusals', async () => {
+test('an upgrade from release 0.5.0 keeps open connections and refusals', async () => {
   const lookUp = (): string => sh('job', 'getent ahostsv4 good.test').split(' ')[0] ?? '';
-  const standIn = lookUp();
-  expect(standIn).toMatch(/^198\.1[89]\./);
   get('unseen.test');
   const kept = await background('job', 'socat - TCP4:good.test:22');
   const removed = await background('job', 'socat - TCP4:other.test:22');
@@ -81,9 +79,6 @@ test('an upgrade from release 0.4.0 keeps stand-in addresses, open connections a
   await daemon.launch();
   await until(() => lookUp() === INTERNET_ADDRESS, PATIENCE_MS, 'the real address');
   await untilPage('https://good.test', 'good.test');
-  expect(get(`--resolve good.test:443:${standIn} https://good.test`)).toBe('good.test');
-  expect(get(`--resolve good.test:80:${standIn} good.test`)).toBe('good.test');
-  expect(sh('job', `echo hello | socat -t 3 - TCP4:${standIn}:22`)).toBe('greeting\nhello');
   get('unseen.test');
   expect(stateOf().refused.filter(({ destination }) => destination === 'unseen.test')).toEqual([expect.objectContaining({ count: 2 })]);
   expect(removed.exitCode).toBeNull();
@@ -164,14 +159,12 @@ test("the project's list covers instances, and one that has left the project is 
   await untilEnded(client);
   expect(stateOf().allowed).toEqual(['@db:5432']);
   expect([get('db:5432'), get('db')]).toEqual(['db', '']);
-  const [standIn] = sh('job', 'getent ahostsv4 db').split(' ');
   ok('project create other -c features.profiles=false -c features.images=false');
   ok('stop --force db');
   expect(daemon.incus('move db --target-project other'.split(' '), { client: 'ours' }).stderr).toContain('loses its egress list');
   try {
     ok('start db --project other');
     await serve('other_db', 'other');
-    expect([get('db:5432'), get(`${standIn}:5432`)]).toEqual(['', '']);
     ok('launch busybox job --project other -c egress.allow=@db:5432');
     await until(() => sh('other_job', 'curl -qfs -m 3 db:5432') === 'other', PATIENCE_MS, 'the instance of its own project');
   } finally {

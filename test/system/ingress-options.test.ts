@@ -258,21 +258,6 @@ test('the log outlasts the worker that a reload ends', async () => {
   }
 });
 
-test('a worker of an earlier release, which ignores locks, gets no target for a locked route', async () => {
-  await serve({}, { name: 'open.site.test' });
-  const { haproxy } = home.proxy;
-  const earlier = (await haproxy.read('loaded.cfg'))!.replaceAll('sources', 'former').replace(/.*set-var\(txn\.answer\).*\n/g, '');
-  await haproxy.write([['haproxy.cfg', earlier]]);
-  await haproxy.load();
-  await serve({ users: [ANN] }, { name: 'lan.site.test', visitors: 'private' }, { name: 'open.site.test' });
-  const visits = [HOST, 'lan.site.test'].map((host) => home.visit(`https://${host}/`));
-  const waits = async (name: string): Promise<boolean> => (await home.proxy.counters()).get(bedRouteId(name))?.['conn_cur'] === 1;
-  await until(async () => (await waits(HOST)) && waits('lan.site.test'), 2_000, 'both requests to wait');
-  expect((await home.visit('https://open.site.test/')).status).toBe(200);
-  await haproxy.stop();
-  expect((await Promise.all(visits)).map(({ status }) => status)).toEqual([0, 0]);
-});
-
 test('a visitor who guesses passwords is stopped, and others are not', async () => {
   await serve({ users: [ANN] });
   const withToken = { headers: { authorization: 'Bearer token' }, agent: new Agent({ keepAlive: true, maxSockets: 4 }) };

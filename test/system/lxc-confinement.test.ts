@@ -93,13 +93,6 @@ when('the confinement of containers', () => {
       expect(await sh('hostname changed')).toBe(REFUSED);
     });
 
-    test('commands run under the filter in a container without a record, as release 0.4.0 starts it', async () => {
-      const { sh, runFile } = await launch('released', { config: { ...DENIED, 'raw.lxc': 'lxc.no_new_privs = 1' } }, 'groups');
-      for (const file of ['confinement', 'confinement.limits', 'seccomp.bpf']) rmSync(runFile(file));
-      await restartDriver();
-      expect(await sh('hostname changed; grep NoNewPrivs /proc/self/status')).toBe(`${REFUSED}\nNoNewPrivs:\t1`);
-    });
-
     test('commands have the capabilities of the start', async () => {
       const { sh } = await launch('modest', { config: { 'raw.lxc': 'lxc.cap.drop = dac_override' } }, 'modest');
       expect(await sh('grep -E "CapBnd|NoNewPrivs" /proc/self/status')).toMatch(/^CapBnd:\t\w+d\nNoNewPrivs:\t0$/);
@@ -206,6 +199,58 @@ when('the confinement of containers', () => {
         lease.extend(process.hrtime.bigint() + 60_000_000_000n, 'e1');
         await lease.guard();
         const { spec } = await launchFrozen('fenced', { leaseEpoch: 'e1' });
+        lease.extend(process.hrtime.bigint(), 'e1');
+        expect(await stopOf(spec)).toBe('fenced');
+      } finally {
+        lease.end();
+      }
+    });
+  });
+
+  describe('a container without a record, as release 0.4.0 starts it,', () => {
+    const launchWithoutRecord = async (name: string, changes: Partial<ContainerSpec> = {}) => {
+      const launched = await launch(name, changes);
+      for (const file of ['confinement', 'confinement.limits']) rmSync(launched.runFile(file));
+      return launched;
+    };
+
+    test('keeps running, and refuses commands and file transfers until its restart', async () => {
+      await launch('recorded', { id: 8 });
+      const { spec, handle, sh } = await launchWithoutRecord('released', { id: 7 });
+      await restartDriver();
+      await bed.driver.recover(specOf('recorded', { id: 8 }));
+      expect(await bed.driver.recover(spec)).toEqual(handle);
+      expect(bed.driver.withoutConfinementRecord?.()).toEqual([7]);
+      const refusal = /Container "\S*released" accepts no commands .* Restart it/;
+      await expect(sh('touch /ran')).rejects.toThrow(refusal);
+      await expect(bed.driver.openFiles(spec, handle)).rejects.toThrow(refusal);
+      expect(existsSync(join(spec.rootfsPath, 'ran'))).toBe(false);
+      await bed.driver.freeze(spec);
+      await bed.driver.unfreeze(spec);
+      await bed.driver.kill(spec);
+      expect(await stopOf(spec)).toBe('stop');
+      await bed.driver.release(spec);
+      expect((await run(spec, await start(spec), 'echo works')).stdout).toBe('works');
+      expect(bed.driver.withoutConfinementRecord?.()).toEqual([]);
+    });
+
+    test('is refused by the sidecar too', async () => {
+      const { spec, handle, sh } = await launchWithoutRecord('unknown');
+      await expect(sh('touch /ran')).rejects.toThrow('read confinement of the instance');
+      const files = await bed.driver.openFiles(spec, handle);
+      const sftpGreeting = Buffer.from([0, 0, 0, 5, 1, 0, 0, 0, 3]);
+      files.write(sftpGreeting);
+      // The connection may end with a reset.
+      expect(await files.toArray().catch(() => [])).toEqual([]);
+      expect(existsSync(join(spec.rootfsPath, 'ran'))).toBe(false);
+    });
+
+    test('is killed by the fence', async () => {
+      const lease = new MemberLease(join(bed.base, 'run'), SIDECAR);
+      try {
+        lease.extend(process.hrtime.bigint() + 60_000_000_000n, 'e1');
+        await lease.guard();
+        const { spec } = await launchWithoutRecord('leased', { leaseEpoch: 'e1' });
         lease.extend(process.hrtime.bigint(), 'e1');
         expect(await stopOf(spec)).toBe('fenced');
       } finally {

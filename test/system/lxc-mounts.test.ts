@@ -2,7 +2,7 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, existsSync, lchownSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, lchownSync, mkdirSync, mkdtempSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { mountPointsBelow, unmountBelow } from '@incus/drivers/host/disks/mount.js';
 import type { ContainerSpec } from '@incus/drivers/instance/spec/instance-spec.js';
@@ -245,15 +245,5 @@ when('the mounts of containers', () => {
     hostCommand('umount', join(top, 'former'));
     hostCommand('mount', '--mkdir', '-t', 'tmpfs', 'tmpfs', join(top, 'later'));
     expect(await inside('grep -o "/mnt/top/[a-z]*" /proc/mounts')).toBe('/mnt/top/later');
-  });
-
-  test('the next daemon knows which containers have the mounts of an older release', async () => {
-    const specs = [specOf('former', { id: 7 }), specOf('staged', { id: 8 })] as const;
-    for (const spec of specs) await start(spec);
-    const config = join(bed.base, 'run', specs[0].key, 'lxc.conf');
-    writeFileSync(config, readFileSync(config, 'utf8').replace('/stage/0 ', '/credentials.mount '));
-    await restartDriver();
-    for (const spec of specs) await bed.driver.recover(spec);
-    expect(bed.driver.withFormerMounts?.()).toEqual([7]);
   });
 });

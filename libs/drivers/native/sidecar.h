@@ -146,7 +146,7 @@ struct confinement {
 };
 /* confine-record.c: call it in the start hook. */
 int confinement_record(const struct task *init, const char *run_dir);
-/* Reads all but the filter itself and the supervisor. `run_dir` may be NULL. */
+/* Reads all but the filter itself and the supervisor. Fails for a container without a record. */
 int confinement_load(struct confinement *confinement, const struct task *init, const char *run_dir);
 /* Reads its cgroups, in the form of /proc/PID/cgroup. */
 int confinement_cgroups(const struct task *init, const char *run_dir, char *cgroups, size_t size);

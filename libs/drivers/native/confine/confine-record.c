@@ -122,10 +122,7 @@ int confinement_record(const struct task *init, const char *run_dir)
 	uint64_t bounding_set;
 	int no_new_privs;
 
-	/* During an upgrade, the daemon of release 0.4.0 calls this program. Its containers get no record. */
-	if (read_limits(run_dir, &bounding_set, &no_new_privs) < 0)
-		return errno == ENOENT ? 0 : -1;
-	if (observe(&confinement, init) < 0)
+	if (read_limits(run_dir, &bounding_set, &no_new_privs) < 0 || observe(&confinement, init) < 0)
 		return -1;
 	confinement.bounding_set &= bounding_set;
 	confinement.no_new_privs |= no_new_privs != 0;
@@ -189,15 +186,7 @@ int confinement_load(struct confinement *confinement, const struct task *init, c
 	char text[RECORD_BYTES], *record = read_record(init, run_dir, text);
 
 	*confinement = (struct confinement){ .label_fd = -1, .supervisor = -1 };
-	if (record != NULL)
-		return parse(confinement, record) < 0 ? -1 : follow_unloaded_profile(confinement, init);
-	/* Release 0.4.0 or an earlier one has started the container, so its init is the only source. */
-	if (errno != ENOENT || observe(confinement, init) < 0)
-		return -1;
-	/* Those releases added no filter to an inherited one, so this one is the guest's own. */
-	if (confinement->filter_index > 0)
-		confinement->filter_index = NO_FILTER;
-	return 0;
+	return record == NULL || parse(confinement, record) < 0 ? -1 : follow_unloaded_profile(confinement, init);
 }
 
 int confinement_cgroups(const struct task *init, const char *run_dir, char *cgroups, size_t size)
@@ -210,6 +199,7 @@ int confinement_cgroups(const struct task *init, const char *run_dir, char *cgro
 		strcpy(cgroups, rest);
 		return 0;
 	}
+	/* The fence must also freeze a container that has no record. */
 	snprintf(path, sizeof(path), "/proc/%d/cgroup", init->pid);
 	return read_whole_file(path, cgroups, size) < 0 ? -1 : 0;
 }

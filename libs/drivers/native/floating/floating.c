@@ -286,8 +286,9 @@ static bool read_orders(void)
 
 int command_floating(int argc, char **argv)
 {
-	/* A daemon of release 0.3.0 may start the upgraded program. It names no directory, and watches nothing. */
-	directory = argc > 2 ? argv[2] : "/run/incus";
+	if (argc < 3)
+		fail("usage: floating RUN-DIR");
+	directory = argv[2];
 	/* When the daemon crashes, these come before the end of the input. */
 	signal(SIGTERM, SIG_IGN);
 	signal(SIGPIPE, SIG_IGN);

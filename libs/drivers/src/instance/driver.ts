@@ -97,8 +97,8 @@ export interface InstanceDriver<Spec extends InstanceSpec = InstanceSpec> {
   state(spec: Spec, handle: InstanceHandle): Promise<Omit<InstanceState, 'status' | 'status_code' | 'disk'>>;
   /** Why limits have no effect on this host, as sentences. Ask only for a running instance. */
   ignoredLimits?(config: Readonly<Record<string, string>>): string[];
-  /** The IDs of the running instances that an older release or a different daemon has started, whose mounts the guest may change. */
-  withFormerMounts?(): number[];
+  /** The IDs of the running containers that a release before 0.5.0 has started. They refuse commands and file transfers. */
+  withoutConfinementRecord?(): number[];
   /** Applies changed limits and added or removed devices to a running instance. */
   update(before: Spec, after: Spec, handle: InstanceHandle): Promise<void>;
   exec(spec: Spec, handle: InstanceHandle, request: ExecRequest): Promise<ExecSession>;

@@ -146,7 +146,7 @@ export interface ClosedPort {
 }
 
 export interface MemberFacts extends WorkloadFacts {
-  /** Running containers whose restrictions hold only after a restart. Absent before 0.5.0. */
+  /** Running containers without a confinement record. Absent before 0.5.0. */
   readonly toRestart?: readonly { readonly project: string; readonly name: string }[];
   /** The helper processes that do not simply run. Absent before 0.5.0. */
   readonly helpers?: readonly HelperStatus[];

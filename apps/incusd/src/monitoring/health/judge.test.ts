@@ -148,7 +148,7 @@ const CASES: readonly (readonly [string, ClusterFacts, readonly string[]])[] = [
     ['critical instance b', 'warning warning b'],
   ],
   ['an unhealthy instance', onB({ unhealthy: [{ project: 'shop', name: 'x', reason: 'exit status 1' }] }), ['warning healthcheck b']],
-  ['a container with the mounts of an older release', onB({ toRestart: [{ project: 'shop', name: 'x' }] }), ['warning restart b']],
+  ['a container without a confinement record', onB({ toRestart: [{ project: 'shop', name: 'x' }] }), ['warning restart b']],
   ['an instance that hangs', onB({ instances: [{ project: 'shop', name: 'x', state: 'failing' }] }), ['critical instance b']],
   ['an overdue instance snapshot', overdue(), ['warning snapshot b']],
   ['an overdue volume snapshot', overdue('-p'), ['warning snapshot b']],

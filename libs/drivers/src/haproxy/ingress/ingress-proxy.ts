@@ -8,15 +8,7 @@ import { LogRings } from './log-rings.js';
 import { ProxyCertificates } from './proxy-certificates.js';
 import { PROXY_SCRIPT } from './proxy-script.js';
 import { type LoggedRequest, requestsIn } from './request-log.js';
-import {
-  type CommonEntries,
-  forEarlierWorker,
-  mapChanges,
-  type ProxiedRoute,
-  type RouteMaps,
-  type Target,
-  targetText,
-} from './route-maps.js';
+import { type CommonEntries, mapChanges, type ProxiedRoute, type RouteMaps, type Target, targetText } from './route-maps.js';
 import { WantedMaps } from './wanted-maps.js';
 
 export interface WantedProxy extends Pick<ProxyShape, 'listeners' | 'settings' | 'members'>, CommonEntries {
@@ -42,7 +34,7 @@ export class IngressProxy {
   private readonly certificates: ProxyCertificates;
   private readonly maps = new WantedMaps();
   /** Each worker that has followed all changes, with the names of its maps. Any other worker is asked. */
-  private applied = new Map<number, { readonly names: readonly string[]; readonly isEarlier: boolean }>();
+  private applied = new Map<number, readonly string[]>();
   private isSaved = false;
   private savedAtMs = -Infinity;
   private passedAtMs = -Infinity;
@@ -117,8 +109,7 @@ export class IngressProxy {
     const [worker] = (await this.haproxy.api.workers()).pids;
     const sums = new Map<string, Record<string, number>>();
     for (const [key, counters] of worker === undefined ? [] : await this.table(worker, 'https')) {
-      // A worker of release 0.4.0 has only the ID in its keys.
-      const id = key.split('|')[3] ?? key;
+      const [, , , id = ''] = key.split('|');
       const sum = sums.get(id) ?? {};
       for (const [name, value] of Object.entries(counters)) sum[name] = (sum[name] ?? 0) + value;
       sums.set(id, sum);
@@ -152,12 +143,11 @@ export class IngressProxy {
     if (mapChanges(change.before, change.after).length > 0) this.isSaved = false;
     this.applied = new Map();
     const [current] = await api.forEachWorker(async (worker) => {
-      const { names, isEarlier = await this.isOfEarlierRelease(worker) } = known.get(worker) ?? {};
-      const fitting = (maps: RouteMaps): RouteMaps => (isEarlier ? forEarlierWorker(maps) : maps);
-      const before = names === undefined ? await this.mapsOf(worker) : only(fitting(change.before), names);
-      const after = fitting(names === undefined ? this.maps.all() : change.after);
+      const names = known.get(worker);
+      const before = names === undefined ? await this.mapsOf(worker) : only(change.before, names);
+      const after = names === undefined ? this.maps.all() : change.after;
       for (const command of mapChanges({ ...after, ...before }, after)) await api.ask(worker, command);
-      this.applied.set(worker, { names: Object.keys(before), isEarlier });
+      this.applied.set(worker, Object.keys(before));
       return worker;
     });
     if (this.isSaveDue) await this.writeMaps();
@@ -168,10 +158,6 @@ export class IngressProxy {
     await this.haproxy.write(await this.maps.files());
     this.isSaved = true;
     this.savedAtMs = performance.now();
-  }
-
-  private async isOfEarlierRelease(worker: number): Promise<boolean> {
-    return !(await this.haproxy.api.ask(worker, { line: 'show table', expect: /^# table/ })).includes('table: sources,');
   }
 
   /** A worker that a different version of the daemon has started may lack some. */

@@ -1,6 +1,6 @@
 /**
- * Routes as HAProxy's maps. Unlike servers, maps can also be changed in old workers. Those of release 0.4.0 read the first five fields of
- * a route, and its last.
+ * Routes as HAProxy's maps. Unlike servers, maps can also be changed in old workers. A worker outlives an upgrade by up to a day,
+ * so the fields keep their places.
  *
  * | Map | Key | Value, separated by bars |
  * |---|---|---|
@@ -92,18 +92,6 @@ export function routeMaps(all: readonly ProxiedRoute[], { thumbprint, ordered = 
     if (isPlain && own[0] !== undefined) direct.set(name, [targetText(own[0]), id, projectId, handling.visitors].join('|'));
   }
   return { [ROUTES_MAP]: routes, [TARGETS_MAP]: places, [DIRECT_MAP]: direct };
-}
-
-/** A worker of release 0.4.0 ignores flags, and may keep a connection for a day. So it gets no target for a route with a lock. */
-export function forEarlierWorker(maps: RouteMaps): RouteMaps {
-  const routes = [...maps[ROUTES_MAP].values()].map((value) => value.split('|'));
-  const hasLock = (flags = ''): boolean => [FLAGS.scripted, FLAGS.privateVisitors, FLAGS.passthrough].some((flag) => flags.includes(flag));
-  const locked = new Set(routes.flatMap((fields) => (hasLock(fields[5]) ? fields[0] : [])));
-  return {
-    ...maps,
-    [TARGETS_MAP]: new Map([...maps[TARGETS_MAP]].filter(([key]) => !locked.has(key.split('.').at(-1)))),
-    [DIRECT_MAP]: new Map([...maps[DIRECT_MAP]].filter(([, value]) => !locked.has(value.split('|')[3]))),
-  };
 }
 
 export const mapText = (entries: Iterable<readonly [string, string]>): string =>

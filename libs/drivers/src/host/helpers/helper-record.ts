@@ -3,8 +3,7 @@ import { readSmallFile } from '../files/if-present.js';
 import { isRunning, type ProcessIdentity, signalProcess } from '../kernel/detached.js';
 import { writeFileSync } from '../lanes/blocking.js';
 
-/** Release 0.4.0 wrote JSON for lxcfs, and no newline for the upgrade command. */
-const RECORD = /^(?:\{"pid":)?(\d+)(?: |,"startTicks":")(\d+)(?:\n|"\})?$/;
+const RECORD = /^(\d+) (\d+)\n?$/;
 
 /** @returns Undefined unless the process runs. */
 export function readHelperRecord(path: string): ProcessIdentity | undefined {

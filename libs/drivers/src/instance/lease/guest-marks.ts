@@ -44,10 +44,8 @@ export class GuestMarks {
     return this.has('freezable') && !this.has('frozen');
   }
 
-  /** @param isFrozen Release 0.3.0 left no mark when it froze a container. */
-  setFreezable(id: number | undefined, { isFrozen }: { readonly isFrozen: boolean }): void {
+  setFreezable(id: number | undefined): void {
     if (id === this.freezableId) return;
-    if (isFrozen && !this.has('freezable')) this.keepFrozen({});
     // An empty file stays, because the fence may still have to thaw the guest.
     replaceContent(this.pathOf('freezable'), String(id ?? ''));
   }

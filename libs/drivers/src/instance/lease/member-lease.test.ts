@@ -80,7 +80,7 @@ async function startFrozen(...keys: string[]): Promise<void> {
   await lease.guard();
   for (const key of keys) {
     await instances.start(key, 'e1');
-    new GuestMarks(runDir, key).setFreezable(1, { isFrozen: false });
+    new GuestMarks(runDir, key).setFreezable(1);
   }
   lease.extend(inMs(0), 'e1');
   await until(() => keys.every(isFrozen), WAIT_MS, 'the freeze');

@@ -9,7 +9,7 @@ import { memberPath } from './member-files.js';
 
 const GUARD_WAIT_MS = 10_000;
 const GUARD_LOOK_MS = 10;
-/** A fence outlives upgrades. That of release 0.3.0 has no such argument, and kills every guest. */
+/** A fence outlives upgrades. Raise this to have the daemon replace it. */
 const GENERATION = '2';
 
 /**

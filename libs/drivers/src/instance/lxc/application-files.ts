@@ -1,5 +1,4 @@
 import { join } from 'node:path';
-import { isPresent } from '../../host/lanes/files.js';
 
 /** Where an application container sees its first process. */
 export const INIT_PATH = '/dev/.init';
@@ -57,10 +56,4 @@ export function applicationFilesOf(paths: Readonly<Record<'devicesDir' | 'runDir
     hostsTemplate: join(run, 'hosts.template'),
     dhcpArguments: join(run, 'dhcp.json'),
   };
-}
-
-/** The files of a running container. One that release 0.3.0 has started has no tmpfs. */
-export async function asStarted(files: ApplicationFiles): Promise<ApplicationFiles> {
-  if (await isPresent(files.writable)) return files;
-  return { ...files, hosts: join(files.shown, 'application.hosts'), resolvConf: join(files.shown, 'application.resolv') };
 }

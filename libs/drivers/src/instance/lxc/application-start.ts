@@ -72,7 +72,7 @@ function sharedMemory({ idmap }: ContainerSpec, { shmBytes }: ApplicationSpec, f
 /** A disk device at the same path wins. */
 function nameMounts({ sharedNetwork, rootReadonly, init, mounts }: ContainerSpec, files: ApplicationFiles): MountSpec[] {
   const owner = sharedNetwork?.kind === 'instance' ? sharedNetwork : undefined;
-  const readonly = rootReadonly || init.application?.readonlyRoot === true || owner?.isWritable === false;
+  const readonly = rootReadonly || init.application?.readonlyRoot === true;
   return [
     fileMount((owner ?? files).hosts, NAME_PATHS.hosts, readonly),
     fileMount(files.hostname, NAME_PATHS.hostname, readonly),

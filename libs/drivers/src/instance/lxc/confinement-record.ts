@@ -1,6 +1,8 @@
 /** The daemon's side of the record that `native/confine/confine-record.c` writes at the start of a container. */
 import { join } from 'node:path';
 import { CAPABILITIES } from '@incus/api/instances/oci-process.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { invalid } from '@incus/base/fault.js';
 import { readSmallFile } from '../../host/files/if-present.js';
 import type { ProcessIdentity } from '../../host/kernel/detached.js';
 import { readFileSync, renameSync, writeFileSync } from '../../host/lanes/blocking.js';
@@ -21,6 +23,15 @@ export function limitsOfInit({ application }: InitSpec): string {
 export function cgroupsAtStart(dir: string, { pid, startTicks }: ProcessIdentity): string | undefined {
   const [owner, _limits, _label, ...cgroups] = (readSmallFile(join(dir, 'confinement')) ?? '').split('\n');
   return owner === `${pid} ${startTicks}` ? cgroups.join('\n') : undefined;
+}
+
+/** The sidecar refuses such a container too, but cannot say what to do. @throws Fault `invalid` */
+export function requireConfinementRecord({ isRecorded }: { readonly isRecorded: boolean }, name: string): void {
+  if (isRecorded) return;
+  throw invalid(
+    `Container ${quote(name)} accepts no commands and file transfers, because a release before 0.5.0 started it. ` +
+      'Restart it with "incus restart"',
+  );
 }
 
 /** A restored first process takes the record of its stand-in, which LXC has confined. */

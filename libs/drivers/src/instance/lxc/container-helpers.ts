@@ -1,4 +1,3 @@
-import { dirname } from 'node:path';
 import { readSmallFile } from '../../host/files/if-present.js';
 import { HelperGroup } from '../../host/helpers/helper-group.js';
 import type { HelperKindName } from '../../host/helpers/helper-kinds.js';
@@ -6,14 +5,13 @@ import { readHelperRecord } from '../../host/helpers/helper-record.js';
 import { launchForking } from '../../host/helpers/launch.js';
 import { type GuestPlan, Helper, type HelperPlan } from '../../host/helpers/supervisor.js';
 import { type CgroupLayout, helperGroups, type ContainerGroups, joinableGroups, joinGroups, readGroup } from '../../host/kernel/cgroup.js';
-import { inspectProcess, type ProcessIdentity } from '../../host/kernel/detached.js';
+import type { ProcessIdentity } from '../../host/kernel/detached.js';
 import { existsSync } from '../../host/lanes/blocking.js';
 import { readFile, rename, writeFile } from '../../host/lanes/files.js';
-import { readKernelFile } from '../../host/usage/usage-counters.js';
 import { Relays } from '../proxies/relays.js';
 import type { RunRecord } from '../run-record.js';
 import type { ContainerSpec } from '../spec/instance-spec.js';
-import { type ApplicationFiles, applicationFilesOf, asStarted } from './application-files.js';
+import { type ApplicationFiles, applicationFilesOf } from './application-files.js';
 import { dhcpCommand, saveDhcpCommand, startDhcpClient } from './application-network.js';
 import { interceptionPolicy } from './interception.js';
 import { filesOf, type InstanceFiles, type LxcPaths, stampsCommandOf } from './lxc-start.js';
@@ -23,8 +21,8 @@ interface Container {
   readonly key: string;
   readonly record: RunRecord;
   readonly groups: ContainerGroups;
-  /** The directories of its monitor's cgroups. */
-  readonly monitorDirs: readonly string[];
+  /** Without a confinement record, its process for the times of output has no record either, and ends by itself. */
+  readonly isRecorded: boolean;
 }
 
 /** The helpers of one running container. The files of its start say which it has. LXC's hooks start most of them the first time. */
@@ -59,8 +57,8 @@ export class ContainerHelpers {
       this.intercept = this.keep('intercept', files.interceptRecord, { start: () => this.startIntercept() });
     if (existsSync(dhcpRecord))
       this.dhcp = this.keep('dhcp', dhcpRecord, { start: () => startDhcpClient(files.sidecarPath, this.application, record.init.pid) });
-    if (/^lxc\.hook\.start-host = .* stamps /m.test(readSmallFile(files.config) ?? ''))
-      this.stamps = this.keep('stamps', stampsRecord, { find: () => this.findStamps(), start: () => this.startStamps() });
+    if (container.isRecorded && /^lxc\.hook\.start-host = .* stamps /m.test(readSmallFile(files.config) ?? ''))
+      this.stamps = this.keep('stamps', stampsRecord, { start: () => this.startStamps() });
     if (existsSync(outputRecord)) this.lasting.push(this.keep('output', outputRecord));
     const lxcfsRecord = lxcfsRecordOf(files.dir);
     // Never inside: the container's processes wait for it, also while the container is out of memory.
@@ -79,7 +77,7 @@ export class ContainerHelpers {
   /** Starts a new DHCP client for a changed set of NICs. @throws Fault `internal` */
   async configureNics(spec: ContainerSpec): Promise<void> {
     if (this.dhcp === undefined) return;
-    await saveDhcpCommand(this.application, dhcpCommand(this.files.sidecarPath, await asStarted(this.application), spec));
+    await saveDhcpCommand(this.application, dhcpCommand(this.files.sidecarPath, this.application, spec));
     await this.dhcp.replace();
   }
 
@@ -112,14 +110,6 @@ export class ContainerHelpers {
   private startStamps(): Promise<ProcessIdentity> {
     const failure = 'Failed to record the times of output';
     return launchForking(stampsCommandOf(this.files, this.application), this.application.stampsRecord, failure, this.asHook());
-  }
-
-  /** That of release 0.4.0 has no record. It is in the cgroups of the monitor. */
-  private findStamps(): ProcessIdentity | undefined {
-    if (existsSync(this.application.stampsRecord)) return readHelperRecord(this.application.stampsRecord);
-    const pids = this.container.monitorDirs.flatMap((dir) => readKernelFile(`${dir}/cgroup.procs`)?.match(/\d+/g) ?? []);
-    const processes = [...new Set(pids)].flatMap((pid) => inspectProcess(Number(pid)) ?? []);
-    return processes.find(({ argv }) => argv[1] === 'stamps' && argv[2] === dirname(this.files.consoleLogFile));
   }
 
   private asHook(): { readonly env: Readonly<Record<string, string>> } {

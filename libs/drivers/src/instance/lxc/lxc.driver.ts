@@ -5,7 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Duplex } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
 import { kernelLimits } from '@incus/api/instances/instance-limits.js';
-import { conflict, Fault, messageOf } from '@incus/base/fault.js';
+import { conflict, Fault, invalid, messageOf } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import { controllerDir, joinableGroups, writeGroup } from '../../host/kernel/cgroup.js';
@@ -60,6 +60,7 @@ import { NicLimits } from '../nics/nic-limits.js';
 import { bindPort } from '../nics/switch-ports.js';
 import { MadeSources } from './made-sources.js';
 import { checkImageRequirements } from './image-requirements.js';
+import { requireConfinementRecord } from './confinement-record.js';
 import { execInside } from './lxc-exec.js';
 import { serveFiles } from './lxc-files.js';
 import { connectInside } from './lxc-ports.js';
@@ -74,7 +75,7 @@ import { access, constants, isPresent, mkdir, mkdtemp, readdir, rm, writeFile } 
 import { isLaneFault } from '../../host/lanes/lane.js';
 import { GuestMarks } from '../lease/guest-marks.js';
 import type { SessionProcess, RunningContainer } from './running-container.js';
-import { requireOwnerRuns, requireOwnNetwork, sharedNetworkOf } from './shared-network.js';
+import { lacksNameFiles, requireOwnerRuns, requireOwnNetwork, sharedNetworkOf } from './shared-network.js';
 import { removeHelperGroup } from '../../host/helpers/helper-group.js';
 import { sidecarAgent } from '../../host/helpers/sidecar-agent.js';
 import { applicationFilesOf } from './application-files.js';
@@ -401,8 +402,8 @@ export class LxcDriver
     return ignoredLimits(config, this.host());
   }
 
-  withFormerMounts(): number[] {
-    return [...this.running.watched.values()].filter(({ hasFormerMounts }) => hasFormerMounts).map(({ id }) => id);
+  withoutConfinementRecord(): number[] {
+    return [...this.running.watched.values()].filter(({ isRecorded }) => !isRecorded).map(({ id }) => id);
   }
 
   async update(before: ContainerSpec, after: ContainerSpec): Promise<void> {
@@ -411,6 +412,10 @@ export class LxcDriver
     await loadKernelModules(after.config['linux.kernel_modules'] ?? '');
     await requireFreeHostNames(after.nics, before.nics);
     if (after.nics.length > 0) requireOwnNetwork(applicationFilesOf(this.paths, after.key));
+    const nics = nicChanges(before.nics, after.nics);
+    const changesNics = nics.added.length + nics.removed.length > 0;
+    if (changesNics && lacksNameFiles(applicationFilesOf(this.paths, after.key)))
+      throw invalid('The NICs cannot be changed, because a release before 0.4.0 started the container. Restart it first');
     await Undo.run(async (undo) => {
       undo.add('restore system call interception', () => container.helpers.allowCalls(before.config));
       await container.helpers.allowCalls(after.config);
@@ -427,9 +432,8 @@ export class LxcDriver
       undo.add('restore delegated datasets', () => delegate(before));
       await delegate(after);
       await hostSide.record([...before.nics, ...after.nics]);
-      const nics = nicChanges(before.nics, after.nics);
       const configure = async (spec: ContainerSpec): Promise<void> => {
-        if (nics.added.length + nics.removed.length > 0) await container.helpers.configureNics(spec);
+        if (changesNics) await container.helpers.configureNics(spec);
       };
       undo.add('configure the previous NICs', () => configure(before));
       await devices.change(nics, undo);
@@ -458,7 +462,9 @@ export class LxcDriver
 
   async exec(spec: ContainerSpec, _handle: InstanceHandle, request: ExecRequest): Promise<ExecSession> {
     await this.running.watched.get(spec.key)?.saving;
-    const { record, groups, helpers } = await this.running.require(spec);
+    const container = await this.running.require(spec);
+    requireConfinementRecord(container, spec.name);
+    const { record, groups, helpers } = container;
     await helpers.intercept?.ensure();
     const { filterCache } = filesOf(this.paths, spec.key);
     const place = {
@@ -528,6 +534,7 @@ export class LxcDriver
     const found = handle === undefined ? undefined : await this.running.find(spec);
     // If the container has just stopped, its files on disk are served.
     const container = found !== undefined && isRunning(found.record.init) ? found : undefined;
+    if (container !== undefined) requireConfinementRecord(container, spec.name);
     const place = { sidecarPath: this.paths.sidecarPath, cgroups: this.host().cgroups, runDir: filesOf(this.paths, spec.key).dir };
     return serveFiles(place, container, spec.rootfsPath, this.fileServers, input);
   }

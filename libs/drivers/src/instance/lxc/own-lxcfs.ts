@@ -3,15 +3,13 @@ import { Fault } from '@incus/base/fault.js';
 import { killRecorded } from '../../host/helpers/helper-record.js';
 import { launchDetached, withLastLine } from '../../host/helpers/launch.js';
 import { unmountBelow } from '../../host/disks/mount.js';
-import { existsSync } from '../../host/lanes/blocking.js';
 import { mkdir, rmdir } from '../../host/lanes/files.js';
 import type { Lxcfs } from './lxc-config.js';
 import { findLxcfs } from './lxc-host.js';
 import type { LxcPaths } from './lxc-start.js';
 
-/** @param runFolder Of the container. Release 0.4.0 has given the record a different name. */
-export const lxcfsRecordOf = (runFolder: string): string =>
-  join(runFolder, existsSync(join(runFolder, 'lxcfs.json')) ? 'lxcfs.json' : 'lxcfs.process');
+/** @param runFolder Of the container. */
+export const lxcfsRecordOf = (runFolder: string): string => join(runFolder, 'lxcfs.process');
 
 /**
  * An lxcfs process for one container, so that its crash affects no other. The host has its mount only during the start.

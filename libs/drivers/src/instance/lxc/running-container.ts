@@ -30,8 +30,8 @@ export interface RunningContainer {
   startReported?: Promise<void>;
   /** Resolves when the last attempt to save its memory has ended. */
   saving?: Promise<unknown>;
-  /** See `InstanceDriver.withFormerMounts`. */
-  readonly hasFormerMounts: boolean;
+  /** It has a confinement record. Without one it runs and stops, but no process may enter it. */
+  readonly isRecorded: boolean;
   /** Undefined until the first check. */
   hasOutputLog?: boolean;
   /** Set for a failed start, whose stop is not reported: the daemon never saw the container run. */

@@ -17,7 +17,6 @@ import { readRunRecord, type RunRecord } from '../run-record.js';
 import { wasFenced } from '../lease/member-lease.js';
 import type { RunningContainer } from './running-container.js';
 import { sidecarAgent } from '../../host/helpers/sidecar-agent.js';
-import { hasStagedMounts } from './former-mounts.js';
 
 /** The message is that of Incus. */
 export const notRunning = (cause?: unknown): Fault => new Fault('invalid', 'Instance is not running', coded('instance-stopped'), { cause });
@@ -43,8 +42,7 @@ export class RunningContainers {
     if (known !== undefined) return known;
     const record = await readRunRecord(this.paths.runDir, ref.key);
     if (record === undefined || !isRunning(record.monitor)) return undefined;
-    const hasFormerMounts = !(await hasStagedMounts(filesOf(this.paths, ref.key).config));
-    return this.adopt(ref, record, { hasFormerMounts });
+    return this.adopt(ref, record);
   }
 
   async require(ref: InstanceRef): Promise<RunningContainer> {
@@ -54,9 +52,10 @@ export class RunningContainers {
   }
 
   /** Starts watching a container, so that its stop is reported. */
-  adopt(ref: InstanceRef, record: RunRecord, { hasFormerMounts = false } = {}): RunningContainer {
+  adopt(ref: InstanceRef, record: RunRecord): RunningContainer {
     const recorded = cgroupsAtStart(filesOf(this.paths, ref.key).dir, record.init);
-    const groups = recorded === undefined ? groupsOf(this.host().cgroups, record.init) : containerGroups(this.host().cgroups, recorded);
+    const isRecorded = recorded !== undefined;
+    const groups = isRecorded ? containerGroups(this.host().cgroups, recorded) : groupsOf(this.host().cgroups, record.init);
     const monitorGroups = groupsOf(this.host().cgroups, record.monitor);
     const cpus = givenCpus(this.host(), groups);
     const known = this.byKey.get(ref.key);
@@ -73,8 +72,8 @@ export class RunningContainers {
       target: undefined,
       cpus,
       sessions: new Set(),
-      helpers: new ContainerHelpers(this.paths, this.host().cgroups, { key: ref.key, record, groups, monitorDirs: allDirs(monitorGroups) }),
-      hasFormerMounts,
+      helpers: new ContainerHelpers(this.paths, this.host().cgroups, { key: ref.key, record, groups, isRecorded }),
+      isRecorded,
       silent: false,
       ended,
     };

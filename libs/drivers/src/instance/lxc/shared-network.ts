@@ -6,9 +6,12 @@ import { isRunning, type ProcessIdentity } from '../../host/kernel/detached.js';
 import type { ContainerSpec, SharedNetwork } from '../spec/instance-spec.js';
 import { existsSync } from '../../host/lanes/blocking.js';
 import { readFile } from '../../host/lanes/files.js';
-import { type ApplicationFiles, applicationFilesOf, asStarted } from './application-files.js';
+import { type ApplicationFiles, applicationFilesOf } from './application-files.js';
 
 type Paths = Parameters<typeof applicationFilesOf>[0];
+
+/** True for a running application container that a release before 0.4.0 has started. */
+export const lacksNameFiles = (files: ApplicationFiles): boolean => existsSync(files.dhcpRecord) && !existsSync(files.writable);
 
 /** @param initOf Finds the first process of a running container by its key. @throws Fault `invalid` */
 export async function sharedNetworkOf(
@@ -27,11 +30,11 @@ export async function sharedNetworkOf(
   const [init, files] = [await initOf(key), applicationFilesOf(paths, key)];
   if (init === undefined || !isRunning(init)) throw refusal('it is not a running container on this server. Start it there first');
   if (!existsSync(files.dhcpRecord)) throw refusal('it must be an application container without oci.network');
+  if (lacksNameFiles(files)) throw refusal('a release before 0.4.0 started it. Restart it first');
   if (!(await hasSameIds(spec, init)))
     throw refusal('the two have different ID maps. Give both the same security.privileged, and unset security.idmap.isolated');
   const hostname = (await readFile(files.givenHostname, 'utf8')).trim();
-  const { hosts, resolvConf } = await asStarted(files);
-  return { kind: 'instance', name, init, hostname, hosts, resolvConf, isWritable: hosts === files.hosts };
+  return { kind: 'instance', name, init, hostname, hosts: files.hosts, resolvConf: files.resolvConf };
 }
 
 /** The container joins the user namespace too, which owns the network. */

@@ -75,7 +75,6 @@ export type SharedNetwork =
       /** Paths on the host. */
       readonly hosts: string;
       readonly resolvConf: string;
-      readonly isWritable: boolean;
     };
 
 /** What a container runs. */

@@ -1,6 +1,5 @@
 import { join } from 'node:path';
 import { HAPROXY_CONFIG, HaproxyProcess, requireHaproxy, WORKER_ROOT } from '../../haproxy/haproxy.process.js';
-import { endForbiddenOfFormerWorker } from './former-workers.js';
 import { GATEWAY_CONFIG, GUESTS_MAP, guestsMap } from './gateway-config.js';
 import type { GatewayState } from './gateway-state.js';
 
@@ -36,12 +35,10 @@ export class GatewayProxy {
         await this.process.load();
       }
       if (isRunning && hasChanged)
-        await api.forEachWorker((pid, isCurrent) =>
-          isCurrent ? this.replaceMap(pid, GUESTS_MAP, map) : endForbiddenOfFormerWorker(api, pid, state),
-        );
+        await api.forEachWorker(async (pid, isCurrent) => (isCurrent ? this.replaceMap(pid, GUESTS_MAP, map) : undefined));
       this.applied = wanted;
     } catch (error) {
-      // A former worker may allow too much.
+      // Its old map may allow too much.
       await this.stop();
       throw error;
     }

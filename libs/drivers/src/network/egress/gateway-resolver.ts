@@ -8,7 +8,7 @@ import { readHelperRecord } from '../../host/helpers/helper-record.js';
 import { launchDetached } from '../../host/helpers/launch.js';
 import { Helper } from '../../host/helpers/supervisor.js';
 import type { ProcessIdentity } from '../../host/kernel/detached.js';
-import { isPresent, mkdir, rm } from '../../host/lanes/files.js';
+import { mkdir, rm } from '../../host/lanes/files.js';
 import { change, runStep } from '../../host/lanes/steps.js';
 import { USERS } from '../../host/programs/confinement.js';
 import { connectToSocket } from '../../host/sockets/unix-connection.js';
@@ -103,8 +103,7 @@ export class GatewayResolver {
       change.chown(`${file}.new`, USERS.egress, 0),
       change.rename(`${file}.new`, file),
     );
-    // That of release 0.4.0 has no socket.
-    if ((await this.process.find()) !== undefined && (await isPresent(this.path(RESOLVER_FILES.control)))) {
+    if ((await this.process.find()) !== undefined) {
       const reply = await this.ask({ do: 'load' });
       if (reply.version === RESOLVER_VERSION) return reply;
     }

@@ -62,7 +62,7 @@ export const restarts: Check = ofEachMember(({ toRestart = [], helpers = [] }) =
   for (const helper of helpers.filter(({ state }) => state === 'lost'))
     add(instanceOfKey(helper.name), `has lost the process for ${described(helper)}`, true);
   for (const instance of toRestart)
-    add(instance, 'has run since before the upgrade, so its root may be able to lift the restrictions of its disks');
+    add(instance, 'was started by a release before 0.5.0, so it is less confined, and refuses commands and file transfers');
   for (const helper of helpers.filter((one) => staysOutdated(one) && isOfInstance(one)))
     add(instanceOfKey(helper.name), `has an outdated process for ${described(helper)}`);
   return [...findings.values()];

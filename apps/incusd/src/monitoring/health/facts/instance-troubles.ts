@@ -9,7 +9,6 @@ import { type Lifecycle, LifecycleOf } from '../../../core/lifecycle.js';
 import type { InstanceTrouble, MemberFacts, RecentFailure, WorkloadFacts } from '../../../core/member/member-facts.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { StoreOf } from '../../../core/store.port.js';
-import { hasRestrictedMounts } from './former-mounts.js';
 import { DerivedFacts } from '../../../core/member/own-instances/derived-facts.js';
 import { OwnInstances } from '../../../core/member/own-instances/own-instances.js';
 import { clock } from '../../../core/clock.js';
@@ -66,9 +65,9 @@ export class InstanceTroubles {
   }
 
   toRestart(): MemberFacts['toRestart'] {
-    const ids = this.runtime.allDrivers.flatMap((driver) => driver.withFormerMounts?.() ?? []);
+    const ids = this.runtime.allDrivers.flatMap((driver) => driver.withoutConfinementRecord?.() ?? []);
     const instances = this.store.readNow((view) => listInstancesByIds(view, ids));
-    return instances.filter(hasRestrictedMounts).map(({ project, name }) => ({ project, name }));
+    return instances.map(({ project, name }) => ({ project, name }));
   }
 
   async recentFailures(): Promise<RecentFailure[]> {

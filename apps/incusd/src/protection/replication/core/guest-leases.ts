@@ -131,7 +131,7 @@ export class GuestLeases {
     if (!marks.isLeased) return;
     const mayFreeze = this.store.readNow((view) => isFreezable(view, instance));
     try {
-      marks.setFreezable(mayFreeze ? id : undefined, { isFrozen: this.runtime.isFrozen(id) });
+      marks.setFreezable(mayFreeze ? id : undefined);
     } catch (error) {
       this.log.error({ err: error, instance: instance.name }, 'could not tell the fence whether it may freeze an instance');
     }

@@ -3,13 +3,12 @@ import { join } from 'node:path';
 import { Fault } from '@incus/base/fault.js';
 import { readSmallFile } from '../../../host/files/if-present.js';
 import { HelperGroup, removeHelperGroup } from '../../../host/helpers/helper-group.js';
-import { killRecorded, readHelperRecord, writeHelperRecord } from '../../../host/helpers/helper-record.js';
+import { killRecorded, readHelperRecord } from '../../../host/helpers/helper-record.js';
 import { type Command, launchDetached, launchForking, withLastLine } from '../../../host/helpers/launch.js';
 import { Helper } from '../../../host/helpers/supervisor.js';
 import type { ProcessIdentity } from '../../../host/kernel/detached.js';
-import { existsSync, readdirSync, rmSync } from '../../../host/lanes/blocking.js';
+import { existsSync, readdirSync } from '../../../host/lanes/blocking.js';
 import { rm } from '../../../host/lanes/files.js';
-import { shortId } from '../options/qemu-names.js';
 import { VmConfinement } from './vm-confinement.js';
 
 export const VSOCK_RECORD = 'agent-vsock.pid';
@@ -128,25 +127,11 @@ export class HelperProcesses {
   private recorded(): { readonly record: string; readonly kind: DeviceKind | 'vsock'; readonly device?: string }[] {
     // With the slash: an instance may have the name of one of the fence's files.
     if (!existsSync(`${this.folder}/`)) return [];
-    this.convertFormerRecord();
     return readdirSync(this.folder).flatMap((name) => {
       const record = join(this.folder, name);
       const [, kind, device = ''] = /^(virtiofsd|swtpm)\.(.+)$/.exec(name) ?? [];
       if (kind !== undefined) return { record, kind: kind as DeviceKind, device: decodeURIComponent(device) };
       return name === VSOCK_RECORD ? { record, kind: 'vsock' as const } : [];
     });
-  }
-
-  /** Release 0.4.0 listed the helpers of all devices in one file, without their kinds. */
-  private convertFormerRecord(): void {
-    const path = join(this.folder, 'helpers.json');
-    const text = readSmallFile(path);
-    if (text?.startsWith('[') !== true) return;
-    const configuration = readSmallFile(join(this.folder, 'qemu.conf')) ?? '';
-    for (const helper of JSON.parse(text) as (ProcessIdentity & { readonly device: string })[]) {
-      const kind = configuration.includes(`"qemu_tpm-chardev_${shortId(helper.device)}"`) ? 'swtpm' : 'virtiofsd';
-      writeHelperRecord(this.recordOf(kind, helper.device), helper);
-    }
-    rmSync(path);
   }
 }
