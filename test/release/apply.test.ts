@@ -11,7 +11,7 @@ let cluster: FakeCluster;
 
 const run = (input: string, ...args: string[]): CommandResult => cluster.member(1).incus(args, { client: 'ours', input });
 const ok = (...args: string[]): string => cluster.member(1).ok(args, { client: 'ours' }).trim();
-const apply = (input: string, ...flags: string[]): CommandResult => run(input, 'apply', '-f', '-', '--set', 'shop', ...flags);
+const apply = (input: string, ...flags: string[]): CommandResult => run(input, 'apply', '-f', '-', '--stack', 'shop', ...flags);
 
 /** Users first, so that the server has to order them. */
 const SHOP = `kind: instance
@@ -107,7 +107,7 @@ test('pruning deletes what the set has created, and neither a copy nor what it h
   expect(apply(`${SHOP}---\n{ kind: profile, name: older, description: new }\n---\n{ kind: profile, name: mine }`, '--yes').status).toBe(0);
   ok('profile', 'copy', 'mine', 'copy');
   expect(run('', 'apply', '-f', '-', '--prune').stderr).toContain('The input has no documents');
-  expect(run('', 'apply', '-f', '-', '--prune', '--set', 'other').stdout).toBe('No changes, 0 unchanged\n');
+  expect(run('', 'apply', '-f', '-', '--prune', '--stack', 'other').stdout).toBe('No changes, 0 unchanged\n');
   // The default profile of the project came with it, so the set has to empty it.
   const rest = '{ kind: profile, name: default, project: shop }';
   expect(apply(rest, '--prune').stderr).toContain('confirm that with --yes');
@@ -116,7 +116,7 @@ test('pruning deletes what the set has created, and neither a copy nor what it h
   expect([ok('storage', 'list', '-f', 'csv'), ok('project', 'list', '-f', 'csv', '-c', 'n')]).toEqual(['', 'default (current)']);
 });
 
-const pruneSet = (set: string, input: string): CommandResult => run(input, 'apply', '-f', '-', '--set', set, '--prune', '--yes');
+const pruneSet = (set: string, input: string): CommandResult => run(input, 'apply', '-f', '-', '--stack', set, '--prune', '--yes');
 
 test('an object that has moved to a different set is pruned only by the last set that describes it', () => {
   expect(pruneSet('base', '{ kind: pool, name: slow, driver: dir }').status).toBe(0);
@@ -153,7 +153,7 @@ test('a plan asks a different member for the ports of its programs', async () =>
     port: { type: 'proxy', listen: `tcp:127.0.0.1:${port}`, connect: 'tcp:127.0.0.1:80' },
   };
   const instance = { kind: 'instance', name: 'published', image: 'base', location: 'm2', devices };
-  const { stderr } = run(JSON.stringify(instance), 'apply', '-f', '-', '--set', 'ports', '--dry-run');
+  const { stderr } = run(JSON.stringify(instance), 'apply', '-f', '-', '--stack', 'ports', '--dry-run');
   server.close();
   expect(stderr).toContain(`Port ${port}/tcp of device "port" is in use by a program of the host`);
 });

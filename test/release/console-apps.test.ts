@@ -102,7 +102,7 @@ ${more}volumes:
   });
 
   test('task 22: Compose stack', async () => {
-    await admin.go('/create-app');
+    await admin.go('/create-stack');
     await admin.click('Compose file');
     await admin.page
       .getByLabel('Load a Compose file')
@@ -194,8 +194,7 @@ ${more}volumes:
   test('after a reload, the editor has the files of each stack', async () => {
     await admin.go('/stacks/shop/edit');
     expect(await admin.page.getByLabel('compose.yaml').inputValue()).toBe(compose());
-    // The address of earlier releases.
-    await admin.go('/apps/blog/edit');
+    await admin.go('/stacks/blog/edit');
     expect(await admin.page.getByLabel('compose.yaml').inputValue()).toContain(`image: ${host}/`);
     await admin.go('/stacks/shop');
   });
@@ -222,7 +221,6 @@ ${more}volumes:
     await admin.inspect('stacks-down');
     await admin.submit();
     await becomes('shop', undefined);
-    await admin.page.waitForFunction('Object.keys(localStorage).every((key) => !key.includes("shop"))');
     await admin.go('/stacks/shop');
     await admin.sees('Stack "shop" not found');
     await admin.inspect('stacks-missing');

@@ -125,11 +125,9 @@ withBrowser('remedies in the console', () => {
     await tenant.close();
   });
 
-  test('the settings are found by "failover", and stacks at their former addresses', async () => {
+  test('the settings are found by "failover"', async () => {
     await admin.go('/settings');
     await admin.fill('Search keys', 'failover');
     await admin.sees(/^cluster.healing_threshold$/);
-    await admin.go('/apps?project=team');
-    await admin.page.waitForURL('**/ui/stacks?project=team');
   });
 });

@@ -50,7 +50,7 @@ beforeAll(async () => {
     service('job', { depends_on: ['db'] }),
     service('web', { devices: DATA, depends_on: ['job'] }),
   ].join('');
-  pair.member('m1').ok(['apply', '-f', '-', '--set', 'compose.shop'], { client: 'ours', input });
+  pair.member('m1').ok(['apply', '-f', '-', '--stack', 'compose.shop'], { client: 'ours', input });
   for (const [name, boot] of Object.entries(BOOTS)) pair.sh(name, `echo '${boot}' >/boot.sh; echo '::once:/bin/sh /boot.sh' >/etc/inittab`);
   pair.ok('config', 'set', 'db', 'healthcheck.command=test -e /dev/ready', 'healthcheck.interval=1s');
   ok('stop job --force');

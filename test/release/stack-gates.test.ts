@@ -27,7 +27,7 @@ let orders = 0;
 
 const incus = (line: string, ...more: string[]): string => daemon.ok([...line.split(' '), ...more], { client: 'ours' }).trim();
 const file = (): string => join(daemon.dir, 'compose.yaml');
-const apply = (): Promise<unknown> => daemon.incusInBackground(['apply', '-f', file(), '--set', 'shop', '--yes']);
+const apply = (): Promise<unknown> => daemon.incusInBackground(['apply', '-f', file(), '--stack', 'shop', '--yes']);
 const stored = (): string[] => incus('exec shop-web -- cat /data/orders').split('\n');
 const hasRules = (): boolean => execFileSync('nft', ['list', 'ruleset'], { encoding: 'utf8' }).includes('gated_');
 
@@ -102,7 +102,7 @@ beforeAll(async () => {
   incus('profile device add default root disk path=/ pool=pool');
   incus(`config set ingress.address=${ADDRESS}`);
   describeShop(1, 'true');
-  incus('apply --set shop -f', file());
+  incus('apply --stack shop -f', file());
   const network = incus('config device get shop-web eth0 network');
   execFileSync('ip', ['route', 'replace', `${FORWARD}/32`, 'dev', 'lo']);
   incus(`network forward create ${network} ${FORWARD} target_address=10.174.0.9`);

@@ -30,7 +30,7 @@ function apply(...services: readonly string[]): void {
     devices: service === 'db' ? { data: { type: 'disk', pool: 'default', source: 'data', path: '/data' } } : {},
   }));
   const documents = [{ kind: 'volume', name: 'data', pool: 'default' }, ...instances];
-  ok('apply -f - --set compose.shop --prune --yes', documents.map((one) => `--- ${JSON.stringify(one)}`).join('\n'));
+  ok('apply -f - --stack compose.shop --prune --yes', documents.map((one) => `--- ${JSON.stringify(one)}`).join('\n'));
 }
 
 const untilAutomatic = (count: number): Promise<unknown> =>
@@ -113,7 +113,7 @@ test('a stack whose data is in a host path comes up on the member that has it', 
       config: { 'user.compose.service': service },
       devices: service === 'db' ? { 'disk-data': data } : {},
     }));
-    ok('apply -f - --set compose.shop --prune --yes', documents.map((one) => `--- ${JSON.stringify(one)}`).join('\n'));
+    ok('apply -f - --stack compose.shop --prune --yes', documents.map((one) => `--- ${JSON.stringify(one)}`).join('\n'));
   };
   // The scheduler would choose a member without instances.
   ok('init base neighbour --target m3');
@@ -141,7 +141,7 @@ test('the address of a stack follows a changed port, network and service, and ta
     service('db', { eth0: nic('front', '10.9.0.10') }),
     service('web', { eth0: nic('back', '10.9.1.11'), eth1: nic('front', '10.9.0.11') }),
   ];
-  ok('apply -f - --set compose.shop --yes', documents.map((one) => `--- ${JSON.stringify(one)}`).join('\n'));
+  ok('apply -f - --stack compose.shop --yes', documents.map((one) => `--- ${JSON.stringify(one)}`).join('\n'));
   const enable = 'protection enable shop --no-backups --address 192.0.2.7 --port';
   const targets = (): string[] =>
     (JSON.parse(ok('query /1.0/networks/front/forwards/192.0.2.7')) as NetworkForward).ports.map(

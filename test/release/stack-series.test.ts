@@ -26,7 +26,7 @@ function deploy(...services: string[]): void {
   }));
   const documents = [{ kind: 'volume', name: 'data', pool: 'default' }, ...instances];
   writeFileSync(join(directory, 'shop.yaml'), documents.map((one) => `--- ${JSON.stringify(one)}\n`).join(''));
-  incus.ok(`apply -f ${directory}/shop.yaml --set compose.shop`);
+  incus.ok(`apply -f ${directory}/shop.yaml --stack compose.shop`);
 }
 
 function said(line: string): string {

@@ -38,7 +38,7 @@ function apply(services: Readonly<Record<string, Service>>): void {
     },
   }));
   const documents = [{ kind: 'volume', name: 'data', pool: 'local', location: 'm2' }, ...instances];
-  ok('apply -f - --set compose.shop --prune --yes', documents.map((one) => `--- ${JSON.stringify(one)}`).join('\n'));
+  ok('apply -f - --stack compose.shop --prune --yes', documents.map((one) => `--- ${JSON.stringify(one)}`).join('\n'));
 }
 
 const MIXED = { db: { root: 'local', hasData: true }, files: { root: 'local', hasData: true }, web: { root: 'shared' } } as const;

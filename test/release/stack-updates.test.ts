@@ -30,7 +30,7 @@ function attempt(stack: string, text: string, ...flags: string[]): string {
   const file = join(daemon.dir, 'compose.yaml');
   writeFileSync(file, text);
   stacks.add(stack);
-  const { stdout, stderr } = daemon.incus(['apply', '-f', file, '--set', stack, ...flags], options());
+  const { stdout, stderr } = daemon.incus(['apply', '-f', file, '--stack', stack, ...flags], options());
   return stdout + stderr;
 }
 

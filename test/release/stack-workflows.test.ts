@@ -45,7 +45,7 @@ beforeAll(async () => {
   cluster.importImage('base');
   ok('storage create default dir');
   ok('profile device add default root disk path=/ pool=default');
-  ok('apply -f - --set compose.shop', shop('100'));
+  ok('apply -f - --stack compose.shop', shop('100'));
 });
 
 afterAll(async () => {
@@ -58,7 +58,7 @@ test('a different member rolls back the update of a member that stays down', asy
   const file = join(cluster.member(3).dir, 'shop.yaml');
   writeFileSync(file, shop('200'));
   const hasChanged = "EXISTS (SELECT 1 FROM instances_config WHERE key = 'limits.kernel.nofile' AND value = '200')";
-  await crashDuring(`apply -f ${file} --set compose.shop`, hasChanged);
+  await crashDuring(`apply -f ${file} --stack compose.shop`, hasChanged);
   await until(() => statusOf('shop') === 'INTERRUPTED', 30_000, 'the status to show the interruption');
   expect(run('cluster health -f csv').stdout).toMatch(/^WARNING,stack,.*was interrupted/m);
   // A refused command leaves the recovery in place.
@@ -88,12 +88,12 @@ test('moves, new instances and evacuations avoid a member whose port is taken', 
   const port = { type: 'proxy', listen: 'tcp:0.0.0.0:28432', connect: 'tcp:127.0.0.1:80' };
   ok('profile create site', JSON.stringify({ devices: { port } }));
   ok('launch base other --target m1 -p default -p site');
-  ok('apply -f - --set compose.blog', service('blog-web', 'm3', { devices: { port }, config: { 'cluster.evacuate': 'migrate' } }));
+  ok('apply -f - --stack compose.blog', service('blog-web', 'm3', { devices: { port }, config: { 'cluster.evacuate': 'migrate' } }));
   expect(run('stack move blog --target m1').stderr).toContain('m1 already publishes tcp port 28432');
   ok('create base new-one -p default -p site');
   expect(placesOf('new')).toEqual(['STOPPED,m2']);
   const config = { 'placement.label': 'wiki', 'placement.policy': 'together', 'placement.enforcement': 'required' };
-  ok('apply -f - --set compose.wiki', service('wiki-db', '', { config }) + service('wiki-web', '', { config, devices: { port } }));
+  ok('apply -f - --stack compose.wiki', service('wiki-db', '', { config }) + service('wiki-web', '', { config, devices: { port } }));
   expect(placesOf('wiki')).toEqual(['RUNNING,m2']);
   ok('stack stop wiki');
   ok('cluster evacuate m3 --force');

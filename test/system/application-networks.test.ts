@@ -162,7 +162,7 @@ test('a plan names the ports that are taken, and chooses and keeps a free one', 
       ...{ kind: 'instance', name, image: 'test:box' },
       devices: { port: { type: 'proxy', listen, connect: 'tcp:127.0.0.1:80' } },
     }));
-    return attempt(['apply', '-f', '-', '--set', set], documents.map((one) => JSON.stringify(one)).join('\n---\n'));
+    return attempt(['apply', '-f', '-', '--stack', set], documents.map((one) => JSON.stringify(one)).join('\n---\n'));
   };
   const refused = apply('bad', { a: 'tcp:0.0.0.0:8081', b: 'tcp:0.0.0.0:53', c: 'tcp:0.0.0.0:8080', d: 'tcp:127.0.0.1:8080' });
   server.close();

@@ -79,7 +79,7 @@ beforeAll(async () => {
   await quickRepository(join(directory, 'offsite'), PASSWORD);
   await startServer();
   incus.ok('image import --alias bb', (await busyboxImage(join(incus.daemon.dir, 'fixture'))).metadataPath);
-  incus.ok(`apply -f ${directory}/shop.yaml --set compose.shop`);
+  incus.ok(`apply -f ${directory}/shop.yaml --stack compose.shop`);
   write('monday');
 });
 

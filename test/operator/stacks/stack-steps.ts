@@ -78,7 +78,7 @@ function documentsOf({ pool, release }: Omit<StackChoice, 'member'>, ofLastServi
 
 export function applying(choice: Omit<StackChoice, 'member'>, ofLastService = {}): Pick<StackStep, 'command' | 'input'> {
   const documents = documentsOf(choice, ofLastService);
-  return { command: 'apply -f - --set compose.shop', input: documents.map((one) => `--- ${JSON.stringify(one)}`).join('\n') };
+  return { command: 'apply -f - --stack compose.shop', input: documents.map((one) => `--- ${JSON.stringify(one)}`).join('\n') };
 }
 
 /** The server does not read the file. */

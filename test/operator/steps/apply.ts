@@ -61,7 +61,7 @@ export const APPLY_STEPS: Record<string, StepKind> = {
       // A merge would keep a device that leads nowhere, and give `dependent` to the described volume.
       const isExact = isBroken(chosen) || 'disk1' in chosen.dependents || choice.of([true, false]);
       return {
-        command: `apply -f - --set site ${isExact ? '--exact' : ''} ${prune} ${inProject(place)}`,
+        command: `apply -f - --stack site ${isExact ? '--exact' : ''} ${prune} ${inProject(place)}`,
         input: documents({ ...place, type }, volume, note, status.toLowerCase()),
         isAlone: true,
         isRepeated: true,

@@ -22,9 +22,6 @@ export const loginProof = {
   },
 };
 
-/** The start of the keys in `localStorage` that a logout removes. */
-export const UNTIL_LOGOUT = 'incus.user.';
-
 export function loginHeaders(): Record<string, string> {
   const proof = loginProof.get();
   return proof === undefined ? {} : { [LOGIN_PROOF_HEADER]: proof };

@@ -54,7 +54,7 @@ const LISTS: Readonly<
     ...pools.map((pool) => inProject(path`/1.0/storage-pools/${pool}/volumes/custom`)),
     ...(server.api_extensions.includes('storage_buckets') ? pools.map((pool) => inProject(path`/1.0/storage-pools/${pool}/buckets`)) : []),
   ],
-  'x-stacks/*': ({ server, inProject }) => (server.api_extensions.includes('x_stacks') ? [inProject('/1.0/x-stacks')] : []),
+  'x-stacks/*': ({ inProject }) => [inProject('/1.0/x-stacks')],
   'projects/*': () => ['/1.0/projects'],
   'profiles/*': ({ inProject }) => [inProject('/1.0/profiles')],
   'networks/*': ({ inProject }) => [inProject('/1.0/networks')],

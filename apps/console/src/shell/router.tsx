@@ -1,4 +1,4 @@
-import { createRootRoute, createRoute, createRouter, lazyRouteComponent, redirect } from '@tanstack/react-router';
+import { createRootRoute, createRoute, createRouter, lazyRouteComponent } from '@tanstack/react-router';
 import { BASE } from '../api/location.js';
 import { routes as access } from '../pages/access/routes.js';
 import { routes as activity } from '../pages/activity/routes.js';
@@ -63,19 +63,8 @@ const pages = PAGES.map(({ path, load }) =>
   }),
 );
 
-/** Addresses of earlier releases, and how they begin today. */
-const MOVED = { '/apps': '/stacks', '/create-app': '/create-stack' };
-
-const redirects = Object.entries(MOVED).map(([former, current]) =>
-  createRoute({
-    getParentRoute: () => root,
-    path: `${former}/$`,
-    beforeLoad: ({ location }) => redirect({ href: location.publicHref.replace(former, current), replace: true, throw: true }),
-  }),
-);
-
 export const router = createRouter({
-  routeTree: root.addChildren([...pages, ...redirects]),
+  routeTree: root.addChildren(pages),
   basepath: BASE,
   // The default reads values as JSON, and would turn a project called `1e3` into a number.
   parseSearch: (text) => Object.fromEntries(new URLSearchParams(text)),

@@ -1,5 +1,4 @@
 import { readSync } from 'node:fs';
-import { isatty } from 'node:tty';
 import { quoted } from '../output/go-text.js';
 import { print, printErrorLine } from '../output/stdio.js';
 
@@ -26,35 +25,10 @@ export function readLine(): string | undefined {
   }
 }
 
-class EndOfAnswers extends Error {}
-
-let nextAnswer = readLine;
-
-/**
- * For a dialogue that has gained a question. If piped answers end too early for it, they are given to its former questions. Nothing is
- * read ahead, because the writer of the pipe may wait for each question.
- */
-export async function askOrAskFormer<T>(present: () => Promise<T>, former: () => Promise<T>): Promise<T> {
-  const given: (string | undefined)[] = [];
-  try {
-    nextAnswer = () => {
-      given.push(readLine());
-      return given.at(-1);
-    };
-    return await present();
-  } catch (error) {
-    if (!(error instanceof EndOfAnswers) || isatty(0)) throw error;
-    nextAnswer = () => given.shift();
-    return await former();
-  } finally {
-    nextAnswer = readLine;
-  }
-}
-
 function answer(question: string, initial: string): string {
   print(question);
-  const line = nextAnswer();
-  if (line === undefined) throw new EndOfAnswers('EOF');
+  const line = readLine();
+  if (line === undefined) throw new Error('EOF');
   const text = line.trim();
   return text === '' ? initial : text;
 }

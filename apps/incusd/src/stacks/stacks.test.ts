@@ -511,12 +511,6 @@ test('the files of a stack without volumes outlive it, and are hidden from a vie
   expect(slice.store.readNow((view) => view.all('SELECT * FROM stack_revisions'))).toEqual([]);
 });
 
-test('a client of 0.2.0 does not start the services of a newer stack a second time', async () => {
-  const post = (name: string, config: object) => ({ set: 'compose.shop', objects: [service(name, { config: { ...config } })] });
-  expect(await apply(post('shop-db', { 'user.compose.service': 'db' }))).toBe('');
-  expect((await slice.ask('POST', '/1.0/x-plans/apply', post('db', {}))).error).toContain('Upgrade yours');
-});
-
 describe('the routes of a service', () => {
   const site = (routes: string, config = {}) => ({
     set: 'compose.shop',

@@ -1,7 +1,5 @@
 /** `POST /1.0/x-protection` sets instances up for a failover, or ends that. `POST /1.0/x-protection/x-plan` says what it would change. */
 
-export const PROTECTION_SETUP_EXTENSION = 'x_protection_setup';
-
 export interface ProtectionPost {
   /** `enable` or `disable`. */
   readonly action: string;

@@ -6,8 +6,6 @@ import type { StackSource } from './stack-source.js';
 import type { Remedy } from '@incus/base/remedy.js';
 
 export const APPLY_EXTENSION = 'x_apply';
-/** `recreate`, `no_deps`, `no_rollback` and `wait_timeout`, which a server without it ignores. */
-export const APPLY_UPDATES_EXTENSION = 'x_apply_updates';
 export const APPLY_OBJECTS_MAX = 5000;
 
 /** Keys that applying sets on what it creates. `shared` lists the other sets that describe the object too. */

@@ -5,7 +5,7 @@ import type { StackLayout } from '@incus/api/server/stack.js';
 import type { StoragePool } from '@incus/api/storage/storage-pool.js';
 import type { Image } from '@incus/api/images/image.js';
 import { path, type Query } from '../calls.js';
-import { type ComposeServer, TOO_OLD } from './translate/stack.js';
+import type { ComposeServer } from './translate/stack.js';
 
 const DOCKER_HUB = 'docker.io';
 
@@ -23,7 +23,7 @@ export function registrySource(reference: string): InstanceSource {
 
 /** Reads a URL of the API in the stack's project. */
 type Read = <T>(url: string, query?: Query) => Promise<T>;
-type Known = Pick<ComposeServer, 'project' | 'hasStacks' | 'isClustered' | 'isLocal' | 'sourceOf' | 'sha256'>;
+type Known = Pick<ComposeServer, 'project' | 'isClustered' | 'isLocal' | 'sourceOf' | 'sha256'>;
 
 /** Asks the server for the rest of what the translation needs. */
 export async function readComposeServer(read: Read, known: Known): Promise<ComposeServer> {
@@ -38,7 +38,6 @@ export async function readComposeServer(read: Read, known: Known): Promise<Compo
     profileDevices: profile.devices ?? {},
     networks: networks.filter(({ managed }) => managed).map(({ name, type, config }) => ({ name, type, config: config ?? {} })),
     sharedPools: pools.filter(({ driver }) => driver === 'cephfs').map(({ name }) => name),
-    layoutOf: async (stack) =>
-      known.hasStacks ? read<StackLayout>(path`/1.0/x-stack-layouts/${stack}`) : { own_networks: false, reason: TOO_OLD },
+    layoutOf: (stack) => read<StackLayout>(path`/1.0/x-stack-layouts/${stack}`),
   };
 }

@@ -2,7 +2,7 @@
 mkdir -m 777 data
 echo "services: {web: {image: '$REGISTRY/web:1', stop_grace_period: 1s, network_mode: none, volumes: ['./data:/data']}}" >compose.yaml
 echo first >data/first
-incus apply -f . --set shop >&2
+incus apply -f . --stack shop >&2
 incus stop --force shop-web
 incus backup create disk shop-web >&2
 echo second >data/second

@@ -1,6 +1,6 @@
 # Stops and starts a stack, and takes it down with and without its volumes.
 echo "{services: {db: {image: '$REGISTRY/db:1', volumes: ['data:/data']}}, volumes: {data: {}}}" >compose.yaml
-incus apply -f . --set shop >&2
+incus apply -f . --stack shop >&2
 incus stack stop shop >&2
 incus stack list -f json | jq -c '.[] | del(.id, .networks)'
 incus stack down shop >&2

@@ -2,6 +2,6 @@
 incus project set "$INCUS_PROJECT" restricted=true
 echo "services: {web: {image: '$REGISTRY/web:1', environment: {MODE: '\${MODE}'}}}" >compose.yaml
 for mode in test live; do
-  MODE=$mode incus apply -f . --set shop >&2 || echo "$mode: $?"
+  MODE=$mode incus apply -f . --stack shop >&2 || echo "$mode: $?"
 done
 incus list -f csv -c ns,environment.MODE

@@ -1,5 +1,5 @@
 import type { ReactNode } from 'react';
-import { type AuthRecoveryCodes, type AuthRecoveryStatus, SHARING_EXTENSION } from '@incus/api/access/sharing.js';
+import { type AuthRecoveryCodes, type AuthRecoveryStatus } from '@incus/api/access/sharing.js';
 import { useApi } from '../../api/queries.js';
 import { request, useAction } from '../../api/requests.js';
 import { useSession } from '../../api/session.js';
@@ -16,8 +16,8 @@ const URL = '/1.0/x-auth/recovery-codes';
 
 /** @returns Undefined unless the user is a colleague. */
 function useUnusedCodes(): number | undefined {
-  const { self, server } = useSession();
-  const mayBeColleague = /^(user|tls)\//.test(self.id) && server.api_extensions.includes(SHARING_EXTENSION);
+  const { self } = useSession();
+  const mayBeColleague = /^(user|tls)\//.test(self.id);
   const status = useApi<AuthRecoveryStatus>(mayBeColleague ? URL : undefined).data;
   return status?.available ? status.unused : undefined;
 }

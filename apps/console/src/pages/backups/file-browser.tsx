@@ -28,10 +28,10 @@ const inOrder = (a: BackupEntry, b: BackupEntry): number =>
 
 export function FileBrowser(props: BackupProps): ReactNode {
   const { repository, backup } = props;
-  const { project, server } = useSession();
+  const { project } = useSession();
   const { owner } = backup;
   const mayWrite = useMay()(backup.type === 'custom' ? 'storage_volume' : 'instance', 'can_access_files');
-  const mayRestore = owner && mayWrite && server.api_extensions.includes('x_backup_file_restore');
+  const mayRestore = owner && mayWrite;
   const isDisk = backup.type === 'virtual-machine';
   const [parts, setParts] = useState<readonly string[]>([]);
   const [search, setSearch] = useState('');

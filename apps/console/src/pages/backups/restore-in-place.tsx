@@ -8,7 +8,6 @@ import { formatTime } from '../../text/format.js';
 import { ConfirmDialog } from '../../ui/dialog.js';
 import { Notice, Problem } from '../../ui/notice.js';
 import { startOperation } from '../objects/operation-task.js';
-import { useSession } from '../../api/session.js';
 import { type BackupProps, backupUrl, shortId, subjectWord } from './backups.js';
 
 const BODY: RepositoryBackupRestorePost = { name: '', pool: '', in_place: true };
@@ -22,7 +21,6 @@ export function RestoreInPlace({ owner, ...props }: BackupProps & { readonly own
   const isDoomed = runs && instance.data?.ephemeral === true;
   const [url, title] = [backupUrl(props, '/restore', { project }), `Restore ${name} in place`];
   const link = isVolume ? undefined : appendQuery(path`/instances/${name}`, { project });
-  const canRestart = useSession().server.api_extensions.includes('x_backup_restore_restart');
   const volumes = (backup.volumes ?? []).map((volume) => `${volume.pool}/${volume.name}`).join(', ');
   const restore = incus(
     ['backup', 'restore', repository],
@@ -37,7 +35,7 @@ export function RestoreInPlace({ owner, ...props }: BackupProps & { readonly own
       title={title}
       submitLabel="Restore"
       typed={name}
-      isIncomplete={(!isVolume && instance.data === undefined) || isDoomed || (runs && !canRestart)}
+      isIncomplete={(!isVolume && instance.data === undefined) || isDoomed}
       loses={[
         `all changes to the ${isVolume ? 'data' : 'files and the configuration'} of ${name} since ${formatTime(backup.created_at)}`,
         volumes !== '' && `the changes since then to ${volumes}, except volumes that other instances use too`,
@@ -51,13 +49,7 @@ export function RestoreInPlace({ owner, ...props }: BackupProps & { readonly own
       </p>
       <Problem error={instance.error} />
       {isDoomed && <Notice tone="warning">{name} is ephemeral, so a stop would delete it. Restore it under a new name.</Notice>}
-      {runs && !isDoomed && (
-        <Notice tone="warning">
-          {canRestart
-            ? `${name} is shut down first, and started again afterwards.`
-            : `Stop ${name} first, or finish the upgrade of the cluster.`}
-        </Notice>
-      )}
+      {runs && !isDoomed && <Notice tone="warning">{name} is shut down first, and started again afterwards.</Notice>}
     </ConfirmDialog>
   );
 }

@@ -1,7 +1,6 @@
 import type { UseQueryResult } from '@tanstack/react-query';
 import { GRANTS_KEY, parseDomains } from '@incus/api/ingress/domains.js';
 import { routesOf, type RouteSpec, withRoutes } from '@incus/api/ingress/route-config.js';
-import { ROUTE_OPTIONS_EXTENSION } from '@incus/api/ingress/route-options.js';
 import type { Route } from '@incus/api/ingress/route.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import type { Project } from '@incus/api/projects/project.js';
@@ -10,12 +9,9 @@ import { appendQuery, path } from '@incus/client/calls.js';
 import { client } from '../../api/client.js';
 import { useApi } from '../../api/queries.js';
 import { update } from '../../api/requests.js';
-import { useSession } from '../../api/session.js';
 
 /** In place of an instance's name: the server, which has routes too. */
 export const SERVER = '';
-
-export const useHasOptions = (): boolean => useSession().server.api_extensions.includes(ROUTE_OPTIONS_EXTENSION);
 
 /** Checks change without an event. @param project Undefined: all projects. */
 export const useRoutes = (project: string | undefined, instance?: string): UseQueryResult<Route[]> =>

@@ -11,7 +11,6 @@ import { assignments, incus } from '../../text/commands.js';
 import { Button } from '../../ui/button.js';
 import { FormDialog, openDialog } from '../../ui/dialog.js';
 import { Notice } from '../../ui/notice.js';
-import { useHasOptions } from './ingress.js';
 
 const HINTS: ConfigMap = {
   'ingress.address': '“::” is every address of each server. Without any address, the proxy is off.',
@@ -53,7 +52,6 @@ export function ProxyOffNotice({ isOff = false }: { readonly isOff?: boolean | u
 function ProxyDialog({ config }: { readonly config: ConfigMap }): ReactNode {
   const { server_clustered: isClustered } = useSession().server.environment;
   const isOff = ingressSettings(config) === undefined;
-  const hasOptions = useHasOptions();
   const names = Object.keys(HINTS).filter((name) => name !== 'ingress.floating_address' || isClustered || name in config);
   const front = Object.keys(FRONT_HINTS);
   const [value, setValue] = useState<ConfigMap>(isOff ? { ...config, 'ingress.address': '::' } : config);
@@ -69,12 +67,10 @@ function ProxyDialog({ config }: { readonly config: ConfigMap }): ReactNode {
     >
       <p>The proxy serves the routes of all projects, to all who reach these addresses.</p>
       <KeyFields source={{ entity: 'server' }} names={names} hints={HINTS} value={value} onChange={setValue} />
-      {hasOptions && (
-        <details className="route-more" open={front.some((name) => name in config) || undefined}>
-          <summary>Behind a router, a tunnel or a CDN</summary>
-          <KeyFields source={{ entity: 'server' }} names={front} hints={FRONT_HINTS} value={value} onChange={setValue} />
-        </details>
-      )}
+      <details className="route-more" open={front.some((name) => name in config) || undefined}>
+        <summary>Behind a router, a tunnel or a CDN</summary>
+        <KeyFields source={{ entity: 'server' }} names={front} hints={FRONT_HINTS} value={value} onChange={setValue} />
+      </details>
     </FormDialog>
   );
 }

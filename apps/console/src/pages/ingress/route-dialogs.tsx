@@ -11,7 +11,7 @@ import { Button } from '../../ui/button.js';
 import { ConfirmDialog, FormDialog, openDialog } from '../../ui/dialog.js';
 import { Select, type Valued } from '../../ui/fields.js';
 import { Loaded, Notice } from '../../ui/notice.js';
-import { changeRoutes, holderNames, holdersOf, readRoutes, SERVER, useHasOptions, useRoutes } from './ingress.js';
+import { changeRoutes, holderNames, holdersOf, readRoutes, SERVER, useRoutes } from './ingress.js';
 import { OptionFields } from './option-fields.js';
 import { changedOptions, draftOf, NEW_DRAFT, offeredOptions, optionFlags, optionsOf, placeOf, withHashes } from './route-draft.js';
 import { RouteField } from './route-field.js';
@@ -51,7 +51,6 @@ export const AddRouteButton = ({ instances }: Among): ReactNode => (
 
 function AddRoute({ instances }: Among): ReactNode {
   const { project } = useSession();
-  const hasOptions = useHasOptions();
   const only = instances?.length === 1 ? instances[0] : undefined;
   const [holder, setHolder] = useState(only ?? UNCHOSEN);
   const [draft, setDraft] = useState(NEW_DRAFT);
@@ -83,27 +82,20 @@ function AddRoute({ instances }: Among): ReactNode {
       )}
       onSubmit={add}
     >
-      <RouteField
-        about={hasOptions ? ABOUT : undefined}
-        value={draft.text}
-        onChange={(text) => setDraft({ ...draft, text })}
-        required
-        autoFocus
-      />
+      <RouteField about={ABOUT} value={draft.text} onChange={(text) => setDraft({ ...draft, text })} required autoFocus />
       {only === undefined && <HolderChoice instances={instances} value={holder} onChange={setHolder} />}
       {others.length > 0 && <Notice>It will share the requests of this route with {holderNames(others)}.</Notice>}
-      {hasOptions && holders.includes(holder) && <Notice>This route exists already, and keeps its other options.</Notice>}
-      {hasOptions && <OptionFields owner={owner} value={draft} onChange={setDraft} />}
+      {holders.includes(holder) && <Notice>This route exists already, and keeps its other options.</Notice>}
+      <OptionFields owner={owner} value={draft} onChange={setDraft} />
     </FormDialog>
   );
 }
 
 function HolderChoice({ instances, ...field }: Among & Valued<string>): ReactNode {
   const { project } = useSession();
-  const hasOptions = useHasOptions();
   const may = useMay();
   // The routes of the server are listed in the default project.
-  const offersServer = hasOptions && may('server', 'can_edit') && instances === undefined && project === 'default';
+  const offersServer = may('server', 'can_edit') && instances === undefined && project === 'default';
   const first = [
     { value: UNCHOSEN, label: 'Choose one' },
     ...(offersServer ? [{ value: SERVER, label: 'None: an address or this console' }] : []),

@@ -2,7 +2,6 @@ import { Moon, Pause, Play, Power, RefreshCcwDot, RotateCw, Square, type LucideI
 import type { InstanceStatePut } from '@incus/api/instances/instance-state.js';
 import { CREATED_AT_PARAMETER } from '@incus/api/instances/instance-summary.js';
 import type { Instance } from '@incus/api/instances/instance.js';
-import type { Server } from '@incus/api/server/server.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { appendQuery, path, type Query } from '@incus/client/calls.js';
 import { client } from '../../api/client.js';
@@ -102,17 +101,6 @@ export async function power(instance: InstanceName, action: PowerAction): Promis
   await request('PUT', instanceUrl(instance, '/state'), bodyOf(current, action));
 }
 
-const PROTECTION = 'security.protection.delete';
-
 export async function deleteInstance(name: InstanceName): Promise<void> {
-  const { value: server } = await client.get<Server>('/1.0');
-  if (server.api_extensions.includes('x_force_delete')) return void (await request('DELETE', instanceUrl(name, '', { 'x-force': 'true' })));
-  // During an upgrade, the instance's member may not know that yet.
-  const { value: instance } = await client.get<Instance>(instanceUrl(name));
-  // The server would refuse only after the forced stop.
-  if (isTrue(instance.expanded_config?.[PROTECTION])) throw new Error(`It is protected by ${PROTECTION}`);
-  const isStopped = instance.status === 'Stopped';
-  if (!isStopped) await power(instance, POWER.kill);
-  // The server deletes an ephemeral instance when it stops.
-  if (isStopped || !instance.ephemeral) await request('DELETE', instanceUrl(instance));
+  await request('DELETE', instanceUrl(name, '', { 'x-force': 'true' }));
 }

@@ -2,7 +2,7 @@ import type { Server } from '@incus/api/server/server.js';
 import { hasStatus } from '@incus/client/api-error.js';
 import { client } from '../../api/client.js';
 import { BASE } from '../../api/location.js';
-import { loginProof, UNTIL_LOGOUT } from '../../api/login.js';
+import { loginProof } from '../../api/login.js';
 import { hasOpenWork, leaveTo } from '../../api/unload.js';
 
 /** A page cannot make the browser forget a certificate, or end `incus webui`. */
@@ -11,7 +11,6 @@ export const canLogOut = (server: Server): boolean => loginProof.get() !== undef
 /** Ends the login on the server, and loads the console afresh so that nothing of the session stays in memory. */
 export async function logOut(): Promise<void> {
   if (hasOpenWork() && !confirm('Log out, and end your terminals, uploads and tasks?')) return;
-  for (const key of Object.keys(localStorage)) if (key.startsWith(UNTIL_LOGOUT)) localStorage.removeItem(key);
   if (loginProof.get() === undefined) return leaveTo('/oidc/logout');
   try {
     await client.call('DELETE', '/1.0/x-auth/login');

@@ -1,8 +1,7 @@
 import type { Project } from '@incus/api/projects/project.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { entityOf } from '../../text/entities.js';
-import { SHARING_EXTENSION } from '@incus/api/access/sharing.js';
-import { useMay, useSession } from '../../api/session.js';
+import { useMay } from '../../api/session.js';
 
 export const isRestricted = ({ config }: Project): boolean => isTrue(config['restricted']);
 
@@ -13,7 +12,4 @@ export const contentsOf = ({ used_by }: Project): string[] =>
     return kind !== 'profile' || name !== 'default';
   });
 
-export function useMayShare(): boolean {
-  const { server } = useSession();
-  return useMay()('server', 'can_edit') && server.api_extensions.includes(SHARING_EXTENSION);
-}
+export const useMayShare = (): boolean => useMay()('server', 'can_edit');

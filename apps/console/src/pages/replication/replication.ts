@@ -8,8 +8,7 @@ import { useApi } from '../../api/queries.js';
 /** The update of a copy causes no event. */
 export const POLLED = { everyMs: 5000 };
 
-export const hasReplication = ({ environment, api_extensions }: Server): boolean =>
-  environment.server_clustered && api_extensions.includes('x_replication');
+export const hasReplication = ({ environment }: Server): boolean => environment.server_clustered;
 
 export const replicationUrl = ({ project, name }: InstanceName, rest = ''): string =>
   appendQuery(`${path`/1.0/x-replication/${name}`}${rest}`, { project });

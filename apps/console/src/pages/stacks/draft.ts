@@ -1,9 +1,8 @@
 import { useRef, useState } from 'react';
 import { formatYaml } from '@incus/base/yaml-text.js';
 import type { StackSource } from '@incus/api/server/stack-source.js';
-import { EMPTY_SOURCE, withFile } from '@incus/client/compose/stored-files.js';
+import { EMPTY_SOURCE } from '@incus/client/compose/stored-files.js';
 import { useSession } from '../../api/session.js';
-import { UNTIL_LOGOUT } from '../../api/login.js';
 
 /** One line of a list in the form, such as a variable and its value. */
 export type Pair = readonly [string, string];
@@ -11,8 +10,7 @@ export type Pair = readonly [string, string];
 export interface ImageForm {
   readonly image: string;
   readonly command: string;
-  /** A draft of release 0.3.0 lacks it. */
-  readonly route?: string;
+  readonly route: string;
   /** On the server, and in the container. */
   readonly ports: readonly Pair[];
   readonly variables: readonly Pair[];
@@ -35,14 +33,14 @@ export const EMPTY_DRAFT: Draft = {
   source: 'image',
   files: { ...EMPTY_SOURCE, compose: [{ name: 'compose.yaml', text: '' }] },
   revision: 0,
-  form: { image: '', command: '', ports: [], variables: [], volumes: [], restarts: true },
+  form: { image: '', command: '', route: '', ports: [], variables: [], volumes: [], restarts: true },
 };
 
 /** Compose would read `$` as the start of a variable. */
 const literal = (text: string): string => text.replaceAll('$', '$$$$');
 
 /** The Compose file that does what the form says. */
-export function composeOf({ image, command, route = '', ports, variables, volumes, restarts }: ImageForm, service: string): string {
+export function composeOf({ image, command, route, ports, variables, volumes, restarts }: ImageForm, service: string): string {
   const twice = variables.find(([name], index) => variables.findIndex(([other]) => other.trim() === name.trim()) !== index);
   if (twice !== undefined) throw new Error(`The variable "${twice[0].trim()}" is given twice. Remove one`);
   const joined = (pairs: readonly Pair[]): string[] => pairs.map((pair) => literal(pair.map((part) => part.trim()).join(':')));
@@ -69,36 +67,17 @@ const drafts = new Map<string, Draft>();
 interface Drafts {
   get(stack: string): Draft | undefined;
   set(stack: string, draft: Draft): void;
-  /** What release 0.3.0 has stored in this browser. */
-  remembered(stack: string): Draft | undefined;
   forget(stack: string): void;
-}
-
-function parseRemembered(text: string): Draft {
-  const { compose, variables, ...rest } = JSON.parse(text) as Pick<Draft, 'source' | 'form'> & Record<'compose' | 'variables', string>;
-  const files = withFile(
-    { ...EMPTY_SOURCE, compose: [{ name: 'compose.yaml', text: compose }] },
-    './.env',
-    new TextEncoder().encode(variables),
-  );
-  return { ...EMPTY_DRAFT, ...rest, files };
 }
 
 /** Those of this user. @param inProject If not the current one. */
 export function useDrafts(inProject?: string): Drafts {
   const { server, project } = useSession();
-  const keyOf = (stack: string): string => `${UNTIL_LOGOUT}app.${JSON.stringify([server.auth_user_name, inProject ?? project, stack])}`;
+  const keyOf = (stack: string): string => JSON.stringify([server.auth_user_name, inProject ?? project, stack]);
   return {
     get: (stack) => drafts.get(keyOf(stack)),
     set: (stack, draft) => void drafts.set(keyOf(stack), draft),
-    remembered(stack) {
-      const text = localStorage.getItem(keyOf(stack));
-      return text === null ? undefined : parseRemembered(text);
-    },
-    forget(stack) {
-      drafts.delete(keyOf(stack));
-      localStorage.removeItem(keyOf(stack));
-    },
+    forget: (stack) => void drafts.delete(keyOf(stack)),
   };
 }
 

@@ -5,7 +5,7 @@ import { readStoredCompose } from '@incus/client/compose/compose-file.js';
 import { type Described, planFault } from '@incus/client/compose/described.js';
 import { readComposeServer, registrySource } from '@incus/client/compose/server-facts.js';
 import { EMPTY_SOURCE, StoredFiles } from '@incus/client/compose/stored-files.js';
-import { isStorable, STACK_SOURCES_EXTENSION, type StackSource } from '@incus/api/server/stack-source.js';
+import { isStorable, type StackSource } from '@incus/api/server/stack-source.js';
 import { needsOffers, offerTexts } from '@incus/client/compose/offer-texts.js';
 import { withOffersAccepted } from '@incus/client/compose/translate/routes/service-routes.js';
 import { client } from '../../api/client.js';
@@ -38,7 +38,7 @@ export async function planOf(
 ): Promise<Planned> {
   const read = async <T>(url: string, query: Query = {}): Promise<T> => (await client.get<T>(url, { query: { ...query, project } })).value;
   const facts = await readComposeServer(read, {
-    ...{ project, hasStacks: true, isClustered: server.environment.server_clustered, isLocal: false, sha256 },
+    ...{ project, isClustered: server.environment.server_clustered, isLocal: false, sha256 },
     sourceOf: async (reference) => registrySource(reference),
   });
   const { name } = draft;
@@ -50,7 +50,7 @@ export async function planOf(
       : { ...EMPTY_SOURCE, compose: [{ name: 'compose.yaml', text: composeOf(draft.form, service) }] },
   );
   const { set, described, source, protection } = await readStoredCompose(name, files, facts).finally(() => onMissing([...files.missing]));
-  const isKept = source !== undefined && server.api_extensions.includes(STACK_SOURCES_EXTENSION) && isStorable(source);
+  const isKept = source !== undefined && isStorable(source);
   if (!isKept) files.warn('The server cannot keep these files. Save a copy, to edit the stack later');
   const text = files.source.compose.map((file) => file.text).join('\n---\n');
   const url = appendQuery('/1.0/x-plans/apply', { project });

@@ -4,13 +4,13 @@ import type { Instance } from '@incus/api/instances/instance.js';
 import { backupServiceOf, type Stack } from '@incus/api/server/stack.js';
 import { appendQuery, path } from '@incus/client/calls.js';
 import { client } from '../../api/client.js';
-import { useMay, useSession } from '../../api/session.js';
+import { useMay } from '../../api/session.js';
 import { Link } from '../../ui/link.js';
 import { Loaded, Notice } from '../../ui/notice.js';
 import { ownerOfInstance } from '../backups/backup-owner.js';
 import { OwnerBackups } from '../backups/owner-backups.js';
 import { request } from '../../api/requests.js';
-import { STACK_POLICY_EXTENSION, type StackPatch } from '@incus/api/server/stack-policy.js';
+import { type StackPatch } from '@incus/api/server/stack-policy.js';
 import { incus, projectFlag } from '../../text/commands.js';
 import type { Scheduled } from '../backups/scheduled.js';
 
@@ -29,7 +29,6 @@ function scheduledStack({ name, project, config: keys }: Stack, { config, expand
 
 export function StackBackups({ stack }: { readonly stack: Stack }): ReactNode {
   const { name, project, services } = stack;
-  const hasKeys = useSession().server.api_extensions.includes(STACK_POLICY_EXTENSION);
   const may = useMay();
   const urls = services.map(({ instance }) => appendQuery(path`/1.0/instances/${instance}`, { project }));
   const instances = useQuery({
@@ -42,9 +41,7 @@ export function StackBackups({ stack }: { readonly stack: Stack }): ReactNode {
       {(loaded) => {
         const service = backupServiceOf(loaded);
         return service ? (
-          <OwnerBackups
-            owner={{ ...ownerOfInstance(service, may), stack: name, scheduled: hasKeys ? scheduledStack(stack, service) : undefined }}
-          />
+          <OwnerBackups owner={{ ...ownerOfInstance(service, may), stack: name, scheduled: scheduledStack(stack, service) }} />
         ) : (
           <Notice>
             {services.length === 0 ? 'The stack is down' : 'No service has backups.volumes=stack'}. To back it up, deploy it again under

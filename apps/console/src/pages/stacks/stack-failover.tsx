@@ -1,11 +1,10 @@
 import { LifeBuoy } from 'lucide-react';
 import type { ReactNode } from 'react';
-import { PROTECTION_SETUP_EXTENSION } from '@incus/api/cluster/protection-setup.js';
 import type { Protection } from '@incus/api/cluster/protection.js';
 import type { Stack } from '@incus/api/server/stack.js';
 import { appendQuery, path } from '@incus/client/calls.js';
 import { useApi } from '../../api/queries.js';
-import { useMay, useSession } from '../../api/session.js';
+import { useMay } from '../../api/session.js';
 import { withLocalTimes } from '../../text/messages.js';
 import { Button } from '../../ui/button.js';
 import { openDialog } from '../../ui/dialog.js';
@@ -18,7 +17,6 @@ import { FailoverDialog } from '../protection/failover-dialog.js';
 /** What becomes of the stack if its member is lost. Its weakest service counts. */
 export function StackFailover({ stack: { name, project, services } }: { readonly stack: Stack }): ReactNode {
   const { data = [], error } = useApi<Protection[]>(appendQuery('/1.0/x-protection', { project }), { refresh: 'actions', everyMs: 15_000 });
-  const canSetUp = useSession().server.api_extensions.includes(PROTECTION_SETUP_EXTENSION);
   const mayEdit = useMay()('instance', 'can_edit');
   // A floating address leads to the first one.
   const instances = services.toSorted((a, b) => b.ports.length - a.ports.length).map(({ instance }) => instance);
@@ -28,7 +26,7 @@ export function StackFailover({ stack: { name, project, services } }: { readonly
   const { status, member, reason, proven_at: failedOverAt } = weakest.failover;
   const left = rows.some(({ failover }) => failover.status === 'automatic') ? 'a part of the stack' : 'the stack';
   const lacksSetup = rows.some(({ failover: { x_code: gap } }) => gap === 'not-replicated' || gap === 'healing-off');
-  const turnOn = canSetUp && mayEdit && lacksSetup && (
+  const turnOn = mayEdit && lacksSetup && (
     <Button isSmall icon={LifeBuoy} onClick={() => openDialog(<FailoverDialog name={name} project={project} instances={instances} />)}>
       Turn on failover
     </Button>

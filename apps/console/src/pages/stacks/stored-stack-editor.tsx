@@ -23,7 +23,6 @@ export function StoredStackEditor({ stack: { name, project, revisions = [] } }: 
   const url = appendQuery(path`/1.0/x-stacks/${name}/revisions/${shown}`, { project });
   const stored = useApi<StackSource>(newest?.has_source === true ? url : undefined);
   const drafts = useDrafts();
-  const remembered = drafts.remembered(name);
   const choose = (chosen: string): void => {
     if (drafts.get(name) !== undefined && !confirm('Discard your changes?')) return;
     drafts.forget(name);
@@ -34,11 +33,9 @@ export function StoredStackEditor({ stack: { name, project, revisions = [] } }: 
     return (
       <div className="stack">
         <Notice>
-          The server does not have the files of this stack.{' '}
-          {remembered === undefined ? 'Give the whole stack again.' : 'This is what this browser last had.'} The plan then shows what would
-          change.
+          The server does not have the files of this stack. Give the whole stack again. The plan then shows what would change.
         </Notice>
-        <StackEditor initial={{ ...(remembered ?? empty), name, revision }} />
+        <StackEditor initial={empty} />
       </div>
     );
   return (

@@ -1,7 +1,6 @@
-/** Piped answers on a server that runs Docker. Release 0.3.0 did not ask about its firewall. */
+/** Piped answers on a server that runs Docker. */
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
-import tty from 'node:tty';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import type { Server } from '@incus/api/server/server.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
@@ -22,7 +21,7 @@ afterEach(() => {
   syncBuiltinESMExports();
 });
 
-async function configAfter(answers: string, { isTerminal = false } = {}): Promise<object> {
+async function configAfter(answers: string): Promise<object> {
   const input = [...Buffer.from(`${[...FIRST_ANSWERS, ...answers.split(',')].join('\n')}\n`)];
   const { readFileSync, readSync, writeSync } = fs;
   const read = (fd: number, buffer: Buffer, ...rest: []): number => {
@@ -35,7 +34,6 @@ async function configAfter(answers: string, { isTerminal = false } = {}): Promis
   jest.spyOn(fs, 'readSync').mockImplementation(read as typeof readSync);
   jest.spyOn(fs, 'writeSync').mockImplementation(write as typeof writeSync);
   jest.spyOn(fs, 'readFileSync').mockImplementation(readFile as typeof readFileSync);
-  jest.spyOn(tty, 'isatty').mockReturnValue(isTerminal);
   syncBuiltinESMExports();
   return (await askPreseed(client, server)).config;
 }
@@ -47,19 +45,6 @@ test.each([
   expect(await configAfter(answers)).toEqual(config);
 });
 
-test.each([
-  [',,', {}],
-  ['no,yes,no', {}],
-  ['no,no,no', { 'images.auto_update_interval': '0' }],
-  ['yes,127.0.0.1,9443,yes,no', { 'core.https_address': ADDRESS }],
-])('the answers %s lack the one about firewalls', async (answers, config) => {
-  expect(await configAfter(answers)).toEqual(config);
-});
-
-test('answers that are too few for both dialogues fail', async () => {
-  await expect(configAfter('no,no')).rejects.toThrow('EOF');
-});
-
-test('Ctrl-D in a terminal ends the dialogue', async () => {
-  await expect(configAfter('no,no,no', { isTerminal: true })).rejects.toThrow('EOF');
+test('answers that lack the one about firewalls fail', async () => {
+  await expect(configAfter('no,yes,no')).rejects.toThrow('EOF');
 });

@@ -11,7 +11,7 @@ import { isIpv4Cidr, isIpv6Cidr, optional } from '@incus/api/values/value-checks
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import { decodeJoinToken } from '@incus/client/join-token.js';
-import { askBool, askInt, askOrAskFormer, askText } from '../../input/ask.js';
+import { askBool, askInt, askText } from '../../input/ask.js';
 import { quoted } from '../../output/go-text.js';
 import { yamlOf } from '../../output/render.js';
 import { print, printErrorLine, printLine } from '../../output/stdio.js';
@@ -71,21 +71,7 @@ export async function askPreseed(client: IncusClient, server: Server): Promise<I
   }
   await askStorage(preseed, client, server);
   await askNetworking(preseed, client);
-  if (!(await hasOtherFirewall(client))) return askRest(preseed, server);
-  return askOrAskFormer(
-    () => {
-      const draft = structuredClone(preseed);
-      askFirewalls(draft);
-      return askRest(draft, server);
-    },
-    () => {
-      printLine('\nThe answers have ended early. Reading them again, without the question about firewalls.');
-      return askRest(preseed, server);
-    },
-  );
-}
-
-async function askRest(preseed: InitPreseed, server: Server): Promise<InitPreseed> {
+  if (await hasOtherFirewall(client)) askFirewalls(preseed);
   await askDaemon(preseed, server);
   offerYaml(preseed);
   return preseed;

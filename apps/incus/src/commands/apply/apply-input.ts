@@ -1,19 +1,16 @@
 import type { ProtectionPost } from '@incus/api/cluster/protection-setup.js';
-import { STACK_POLICY_EXTENSION } from '@incus/api/server/stack-policy.js';
 import { changeProtection } from '../protection/change.js';
 import { type ApplyObject, type ApplyPlan, applyTitle } from '@incus/api/server/apply.js';
-import { STACK_SET_PREFIX, STACKS_EXTENSION } from '@incus/api/server/stack.js';
+import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
 import { planText } from '@incus/client/apply-plan-text.js';
-import { ApplySteps } from '@incus/client/apply-steps.js';
 import type { Input } from '@incus/client/compose/described.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
-import { isStorable, STACK_SOURCES_EXTENSION, type StackSource } from '@incus/api/server/stack-source.js';
+import { isStorable, type StackSource } from '@incus/api/server/stack-source.js';
 import { withOffersAccepted } from '@incus/client/compose/translate/routes/service-routes.js';
-import { waitFor } from '../../cli/wait.js';
-import { Progress } from '../../output/progress.js';
 import { print, printErrorLine, printWarning } from '../../output/stdio.js';
 import type { Cli } from '../../cli/cli.js';
-import { confirm, printMade, runOnSet } from './run.js';
+import { confirm, runOnSet } from './run.js';
+import { requireApplyServer } from './server-release.js';
 import { type CopyGuard, fillVolumes } from './compose/volume-fills.js';
 import { type UpdateChoices, updateFields } from './update-flags.js';
 import { type BuildChoices, deleteFormerBuilds, withBuiltImages } from './build/service-builds.js';
@@ -47,18 +44,18 @@ export async function applyInput(
   flags: ApplyChoices,
 ): Promise<void> {
   const { set, source, protection } = input;
-  if (protection !== undefined) await client.requireExtension(STACK_POLICY_EXTENSION);
+  await requireApplyServer(client);
   const built = await withBuiltImages(client, input, { ...flags, quiet: cli.quiet });
   const described = flags['accept-routes'] ? built.map(withOffersAccepted) : built;
   const { prune, restart } = flags;
   const objects = described.map(({ object }) => compact(restart && object.kind === 'instance' ? { ...object, restart } : object));
-  const isOnServer = await client.hasExtension(STACKS_EXTENSION);
   const post = {
     set: set || 'unnamed',
     prune,
     objects,
-    ...(await updateFields(client, objects, flags)),
-    ...(isOnServer ? { merge: !flags.exact, merge_is_default: !flags.merge } : {}),
+    ...updateFields(objects, flags),
+    merge: !flags.exact,
+    merge_is_default: !flags.merge,
   };
   const makePlan = async (): Promise<ApplyPlan> => {
     const made = (await client.post<ApplyPlan>('/1.0/x-plans/apply', { ...post, prepares: true })).envelope.metadata;
@@ -72,21 +69,17 @@ export async function applyInput(
   if (flags['dry-run']) return protection && previewProtection(cli, client, protection, plan);
   const discard = confirmedLosses(plan, flags.yes);
   const files = {
-    source: flags['no-store'] ? undefined : await storable(client, source),
+    source: flags['no-store'] ? undefined : storable(source),
     delete_sources: flags['no-store'],
     revision: flags.baseRevision,
   };
   const stopped = await flags.beforeFill?.(plan);
   await fillVolumes(cli, client, described, makePlan, flags.guardCopy);
   // Also without changes: a different run may be under way, and images may be newer.
-  if (isOnServer) {
-    await runOnSet(cli, client, { method: 'POST', url: '/1.0/x-apply', body: { ...post, ...files, discard, stopped } });
-    if (protection !== undefined) await protect(cli, client, protection);
-    if (!cli.quiet) await printUrls(client, plan);
-    return deleteFormerBuilds(client, input);
-  }
-  const steps = new ApplySteps(client, { wait: (operation) => waitFor(operation, new Progress(true)) });
-  await steps.follow(plan, (change) => printMade(cli, change));
+  await runOnSet(cli, client, { method: 'POST', url: '/1.0/x-apply', body: { ...post, ...files, discard, stopped } });
+  if (protection !== undefined) await protect(cli, client, protection);
+  if (!cli.quiet) await printUrls(client, plan);
+  await deleteFormerBuilds(client, input);
 }
 
 /** What protection would change is known only for services that exist. */
@@ -111,16 +104,15 @@ async function protect(cli: Pick<Cli, 'quiet'>, client: IncusClient, post: Prote
   });
 }
 
-async function storable(client: IncusClient, source: StackSource | undefined): Promise<StackSource | undefined> {
-  if (source === undefined || !(await client.hasExtension(STACK_SOURCES_EXTENSION))) return undefined;
-  if (isStorable(source)) return source;
+function storable(source: StackSource | undefined): StackSource | undefined {
+  if (source === undefined || isStorable(source)) return source;
   printWarning('The server does not keep the files of this stack, because they take more than 1 MiB');
   return undefined;
 }
 
 const isEmpty = (value: unknown): boolean => !value || (typeof value === 'object' && Object.keys(value).length === 0);
 
-/** Leaves out what the server assumes anyway, and what an older one does not know. */
+/** Leaves out what the server assumes anyway. */
 const compact = (object: ApplyObject): Partial<ApplyObject> =>
   Object.fromEntries(
     Object.entries(object).filter(([field, value]) => (['description', 'profiles'].includes(field) ? value !== null : !isEmpty(value))),

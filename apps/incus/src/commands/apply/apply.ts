@@ -34,32 +34,29 @@ incus apply --export --project shop > shop.yaml
     'dry-run': boolFlag('Show the plan, and change nothing'),
     prune: boolFlag('Delete what this stack has created and no longer describes'),
     exact: boolFlag('Also remove the keys and devices that this stack has not written'),
-    merge: boolFlag('Keep those keys and devices (the default, unless the server has apply.exact)'),
     'no-store': boolFlag('Keep no files of the stack on the server, and delete those that it has'),
     restart: boolFlag('Restart the instances whose changes need it'),
     ...UPDATE_FLAGS,
     ...BUILD_FLAGS,
     ...ROUTE_FLAGS,
     stack: textFlag('Name of the stack (default: the name of the file or directory)'),
-    set: textFlag('Same as --stack'),
     profile: listFlag('Profile of the Compose file whose services run too'),
     'env-file': listFlag('File with the variables of the Compose file (default: .env)'),
     yes: boolFlag('Delete data without asking', 'y'),
     export: boolFlag('Print what the project has, as documents'),
   },
   async run({ cli, args, flags }) {
-    const { file: paths = [], prune, restart } = flags;
-    const set = flags.stack || flags.set;
-    if (flags.set !== '' && flags.set !== set) throw new Error('--set is the same as --stack. Give only one of them');
+    const { file: paths = [], stack: set, prune, restart } = flags;
     const updates = flags.build || flags['accept-routes'] || flags['force-recreate'] || flags['no-rollback'] || flags['wait-timeout'] > 0;
-    if (flags.export && (paths.length > 0 || updates || prune || restart || flags.exact || flags.merge || flags['dry-run'] || set !== ''))
+    if (flags.export && (paths.length > 0 || updates || prune || restart || flags.exact || flags['dry-run'] || set !== ''))
       throw new Error('--export cannot be combined with the flags for applying');
-    if (flags.exact && flags.merge) throw new Error('--exact cannot be combined with --merge');
     const { client, remote, name } = await cli.resource(args[0] ?? '');
     if (name !== '') throw new Error(`Name files with -f: incus apply -f ${shellCommand(name)}`);
     if (!flags.export && paths.length === 0) throw new Error('Name files with -f: incus apply -f FILE');
-    await client.requireExtension(APPLY_EXTENSION);
-    if (flags.export) return printRaw(await new Export(cli, client).text());
+    if (flags.export) {
+      await client.requireExtension(APPLY_EXTENSION);
+      return printRaw(await new Export(cli, client).text());
+    }
     const input = await readInput({ cli, client, remote }, paths, { ...flags, set });
     if (input.set === '' && prune) throw new Error('--prune needs --stack here, because the input has no single name');
     await applyInput(cli, client, input, flags);

@@ -11,7 +11,7 @@ import { withLocalTimes } from '../../output/dates.js';
 
 const DONE = { create: 'Created', update: 'Updated', delete: 'Deleted' } as const;
 
-export function printMade(cli: Pick<Cli, 'quiet'>, change: ApplyName & Pick<ApplyChange, 'action'>): void {
+function printMade(cli: Pick<Cli, 'quiet'>, change: ApplyName & Pick<ApplyChange, 'action'>): void {
   if (!cli.quiet) printLine(`${DONE[change.action]} ${applyTitle(change)}`);
 }
 

@@ -1,5 +1,4 @@
-import { type ApplyObject, type ApplyRunPost, APPLY_UPDATES_EXTENSION } from '@incus/api/server/apply.js';
-import type { IncusClient } from '@incus/client/incus-client.js';
+import { type ApplyObject, type ApplyRunPost } from '@incus/api/server/apply.js';
 import { boolFlag, type FlagValues, intFlag } from '../../cli/flags.js';
 
 export const UPDATE_FLAGS = {
@@ -14,16 +13,13 @@ export interface UpdateChoices extends Partial<FlagValues<typeof UPDATE_FLAGS>> 
   readonly 'no-deps'?: boolean;
 }
 
-/** @throws Error if the server would ignore them */
-export async function updateFields(
-  client: IncusClient,
+export function updateFields(
   objects: readonly Partial<ApplyObject>[],
   choices: UpdateChoices,
-): Promise<Pick<ApplyRunPost, 'recreate' | 'no_deps' | 'no_rollback' | 'wait_timeout'>> {
+): Pick<ApplyRunPost, 'recreate' | 'no_deps' | 'no_rollback' | 'wait_timeout'> {
   const { 'force-recreate': isForced, 'no-rollback': no_rollback = false, 'wait-timeout': wait_timeout = 0 } = choices;
   const no_deps = choices['no-deps'] === true;
   if (!isForced && !no_deps && !no_rollback && wait_timeout === 0) return {};
-  await client.requireExtension(APPLY_UPDATES_EXTENSION);
   const names = choices.recreated ?? objects.flatMap(({ name, image }) => (name && image ? [name] : []));
   return { recreate: isForced ? names : [], no_deps, no_rollback, wait_timeout };
 }

@@ -1,4 +1,4 @@
-import { PROTECTION_SETUP_EXTENSION, type ProtectionPlan, type ProtectionPost } from '@incus/api/cluster/protection-setup.js';
+import { type ProtectionPlan, type ProtectionPost } from '@incus/api/cluster/protection-setup.js';
 import type { ApplyOutcome } from '@incus/api/server/apply.js';
 import { STACK_POLICY_EXTENSION } from '@incus/api/server/stack-policy.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
@@ -16,15 +16,11 @@ export async function changeProtection(
   post: ProtectionPost,
   { isDryRun }: { readonly isDryRun: boolean },
 ): Promise<ProtectionPlan> {
-  const { stack, service, repository, schedule, no_backups, ...ofInstances } = post;
-  const isForStack = [stack, service, repository, schedule, no_backups].some(Boolean);
-  await client.requireExtension(isForStack ? STACK_POLICY_EXTENSION : PROTECTION_SETUP_EXTENSION);
-  // An earlier server refuses the fields for stacks, also if they are empty.
-  const body = isForStack ? post : ofInstances;
-  const plan = (await client.post<ProtectionPlan>(`${URL}/x-plan`, body)).envelope.metadata;
+  await client.requireExtension(STACK_POLICY_EXTENSION);
+  const plan = (await client.post<ProtectionPlan>(`${URL}/x-plan`, post)).envelope.metadata;
   if (isDryRun || !cli.quiet) printPlan(plan);
   if (isDryRun) return plan;
-  const { metadata } = await runOperation(client, Progress.timed(cli.quiet, 'Working'), { method: 'POST', url: URL, body });
+  const { metadata } = await runOperation(client, Progress.timed(cli.quiet, 'Working'), { method: 'POST', url: URL, body: post });
   if (!cli.quiet) for (const note of (metadata as ApplyOutcome | null)?.notes ?? []) printLine(note);
   return plan;
 }

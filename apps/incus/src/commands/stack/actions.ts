@@ -22,7 +22,6 @@ async function act(
   return runOnSet(cli, client, { method: 'POST', url, body: { action, ...fields } });
 }
 
-/** An older server would ignore the names, and act on all services. */
 async function actOnServices(
   cli: Cli,
   [argument, ...services]: readonly string[],
@@ -30,8 +29,7 @@ async function actOnServices(
   fields: Pick<StackPost, 'no_rollback' | 'wait_timeout'> = {},
 ): Promise<number> {
   const { client, url, read } = await namedStack(cli, argument);
-  const isNewer = services.length > 0 || action === 'restart' || action === 'pull' || Object.values(fields).some(Boolean);
-  if (isNewer) await client.requireExtension(STACK_COMMANDS_EXTENSION);
+  await client.requireExtension(STACK_COMMANDS_EXTENSION);
   const all = services.length === 0 ? [] : (await read()).services;
   for (const name of services) namedService(all, name);
   return runOnSet(cli, client, { method: 'POST', url, body: { action, services, ...fields } });

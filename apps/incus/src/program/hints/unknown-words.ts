@@ -44,6 +44,8 @@ export function forUnknownFlag({ message, args }: FlagError, { names, command, a
     const words = argv.slice(argv.indexOf(args[1]!, argv.indexOf(args[0]!) + 1));
     return [{ label: 'Put -- before the command', command: shellCommand('incus', path, ...argv.slice(0, -words.length), '--', ...words) }];
   }
+  if (path === 'apply' && flag === '--set') return [{ label: 'Use --stack instead of --set' }];
+  if (path === 'apply' && flag === '--merge') return [{ label: 'Leave out --merge: it is the default' }];
   if (path === 'exec' && flag === '-i') return [{ label: 'Leave out -i and -t', command: 'incus exec INSTANCE -- COMMAND' }];
   if (path === 'run' && ['--rm', '-i', '--interactive'].includes(flag))
     return [{ label: 'Leave out --rm and -i: a run always gets your input, and deletes its instance' }];

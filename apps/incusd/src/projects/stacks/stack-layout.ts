@@ -2,7 +2,6 @@ import { invalid } from '@incus/base/fault.js';
 import { APPLY_KEYS, type ApplyObject } from '@incus/api/server/apply.js';
 import { SERVICE_KEY, SHARED_NETWORK_KEY } from '@incus/api/server/stack.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
-import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { objectsOfStacks } from './stack-objects.js';
 import { describedNameOf } from './stack-marks.js';
@@ -27,16 +26,6 @@ export const disksOfService = (service: NamedService & { readonly devices?: Devi
 /** On the default profile's network, as release 0.2.0 made them all. */
 export const isPlainService = (service: NamedService): boolean =>
   SHARED_NETWORK_KEY in service.config || serviceNameOf(service) === describedNameOf(service);
-
-/** A client of 0.2.0 would start each service a second time, under its plain name and on the same volumes. @throws Fault `invalid` */
-export function requireSameLayout(view: View, prefix: string, objects: readonly ApplyObject[]): void {
-  if (!objects.some((one) => one.kind === 'instance' && isPlainService(one))) return;
-  const services = objectsOfStacks(view, prefix, ['instance']).flatMap(({ id }) => findInstanceById(view, id) ?? []);
-  if (!services.every(isPlainService)) throw invalid('This stack was created by a newer client. Upgrade yours to 0.3.0 or later');
-  const needsNames = services.some((one) => serviceNameOf(one) !== describedNameOf(one));
-  if (needsNames && !objects.some(({ config }) => SHARED_NETWORK_KEY in config))
-    throw invalid('This stack was created by a newer client. Upgrade yours to 0.4.0 or later');
-}
 
 /** A second instance of a service would write to the same volumes. @throws Fault `invalid` */
 export function refuseSecondService(view: View, prefix: string, objects: readonly ApplyObject[]): void {

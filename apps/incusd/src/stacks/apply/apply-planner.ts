@@ -31,7 +31,7 @@ import { isCompose, objectsOfStacks, type StackObject } from '../../projects/sta
 import { presumedWritten, withForeign } from '../../projects/stacks/written-keys.js';
 import { type Kinds, KindsOf } from './kinds/kinds.js';
 import { ImageVolumes } from './kinds/image-volumes.js';
-import { refuseSecondService, requireSameLayout } from '../../projects/stacks/stack-layout.js';
+import { refuseSecondService } from '../../projects/stacks/stack-layout.js';
 import { PlannedTraffic } from './planned-traffic.js';
 import { refuseEmptyTwin, type StackVolume, volumesOfStack } from '../../projects/stacks/moved-volumes.js';
 import { createProtected, noteAdditions } from './core/manual-settings.js';
@@ -88,9 +88,7 @@ export class ApplyPlanner {
   async plan(caller: Caller, post: ApplyPost, facts: RunFacts = {}): Promise<Planned> {
     const given = givenObjects(post, caller.project);
     await this.store.read((view) => {
-      if (!isCompose(post.set)) return;
-      requireSameLayout(view, markPrefix(caller.project, post.set), given);
-      refuseSecondService(view, markPrefix(caller.project, post.set), given);
+      if (isCompose(post.set)) refuseSecondService(view, markPrefix(caller.project, post.set), given);
     });
     const order = orderOf(isCompose(post.set) ? await this.imageVolumes.add(caller, post.set, given, facts.pulled) : given);
     const { objects } = order;

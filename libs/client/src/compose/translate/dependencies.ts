@@ -2,7 +2,7 @@ import type { ApplyCondition } from '@incus/api/server/apply.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { YamlValue } from '../yaml-value.js';
 import { oneOf, requireKnownKeys } from './known-keys.js';
-import { requireStacks, serviceOfContainer, servicesOf, type Stack } from './stack.js';
+import { serviceOfContainer, servicesOf, type Stack } from './stack.js';
 
 export interface Dependency {
   readonly condition: ApplyCondition;
@@ -49,7 +49,6 @@ export function dependenciesOf(service: YamlValue, stack: Stack): ReadonlyMap<st
     requireKnownKeys(entry, ['condition', 'restart', 'required']);
     const condition = CONDITIONS[oneOf(entry.get('condition'), Object.keys(CONDITIONS))] ?? 'started';
     const restarts = entry.get('restart').flag();
-    if (condition === 'completed' || restarts) requireStacks(stack, entry);
     if (entry.get('required').flag(true) || servicesOf(stack).has(key)) add(entry, key, { condition, restarts });
   }
   // A restart of the owner replaces the namespace.

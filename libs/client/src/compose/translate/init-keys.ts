@@ -15,10 +15,7 @@ export function initKeys(key: string, service: YamlValue, { name, layout, files 
     const hasInput = stdin.flag(false) || hasTerminal;
     return { 'oci.init': String(init.flag(false)), 'oci.tty': String(hasTerminal), 'oci.stdin': String(hasInput) };
   }
-  const reason =
-    earlier === undefined
-      ? 'on this server, every service has an init and a terminal. Upgrade it'
-      : `the service keeps the init and the terminal that it was created with. Run "incus stack down ${name}", which keeps the volumes, and apply again`;
+  const reason = `the service keeps the init and the terminal that it was created with. Run "incus stack down ${name}", which keeps the volumes, and apply again`;
   for (const value of [init, tty, stdin]) if (!value.flag(true)) files.warn(value.problem(reason));
   return {};
 }

@@ -39,10 +39,10 @@ function pathOf(at: YamlValue, written: string): string {
 }
 
 /** A path of the client, for a server that cannot reach it. */
-function sentFile(value: YamlValue, source: string, path: string, { server, files }: Stack): OciFile {
+function sentFile(value: YamlValue, source: string, path: string, { files }: Stack): OciFile {
   const local = files.resolve(value.directory, source);
   const facts = files.stat(local);
-  const isSendable = server.hasStacks && facts?.kind === 'file' && facts.size <= SENT_BYTES_MAX;
+  const isSendable = facts?.kind === 'file' && facts.size <= SENT_BYTES_MAX;
   if (isSendable && value.get('read_only').flag())
     return { path, content: base64Of(files.read(local)), mode: facts.mode & 0o777, uid: facts.uid, gid: facts.gid };
   const way = isSendable
@@ -75,15 +75,14 @@ function bindOf(value: YamlValue, key: string, source: string, path: string, sta
     return { disk: { type: 'disk', pool: volume.pool, source: home.source, ...(isSubdirectory ? DIRECTORY_MODE : {}) }, volume, fill };
   }
   const onHost = home.path;
-  const creates = server.hasStacks && isCreated;
-  if (server.isLocal && !creates && files.stat(onHost) === undefined) value.fail(`${onHost} does not exist. Create it first`);
+  if (server.isLocal && !isCreated && files.stat(onHost) === undefined) value.fail(`${onHost} does not exist. Create it first`);
   const isRecursive = oneOf(bind.get('recursive'), ['enabled', 'disabled', 'readonly']) !== 'disabled';
   const disk = given({
     ...{ type: 'disk', source: onHost, propagation: bind.get('propagation').text() },
     // As in Docker, the container sees the owners that the host has.
-    shift: server.hasStacks ? 'auto' : 'true',
-    recursive: server.hasStacks && isRecursive && 'true',
-    'source.create': creates && 'true',
+    shift: 'auto',
+    recursive: isRecursive && 'true',
+    'source.create': isCreated && 'true',
     'source.backup': backupChoice(value, source, { service: key, path, source: onHost }, stack),
   });
   return { disk };

@@ -6,7 +6,7 @@ import { networkOwnerOf } from './dependencies.js';
 import { given, numberOf, oneOf, requireKnownKeys } from './known-keys.js';
 import { attachmentsOf, type StackNetwork } from './networks.js';
 import { portDevices } from './ports.js';
-import { instanceName, requireStacks, servicesOf, type Stack } from './stack.js';
+import { instanceName, servicesOf, type Stack } from './stack.js';
 
 export interface Connection {
   readonly config: ConfigMap;
@@ -76,7 +76,7 @@ function nicDevices(key: string, service: YamlValue, stack: Stack, nics: readonl
     const [, inherited = {}] = profileNics(stack)[0] ?? [];
     const base = network === undefined ? inherited : { type: 'nic', network: network.name };
     const type = network?.type ?? typeOf(stack, base);
-    const [own, hasAliases] = [options.get('aliases').texts(), type === 'mesh' && stack.server.hasStacks];
+    const [own, hasAliases] = [options.get('aliases').texts(), type === 'mesh'];
     if (!hasAliases && stack.layout.shared_network === undefined && own.length > 0)
       options.get('aliases').fail('only a mesh network has aliases. Use one, or remove them');
     if (!hasAliases && names.length > 0) warnOfNames(key, service, stack);
@@ -132,7 +132,6 @@ function sharedNetwork(service: YamlValue, stack: Stack): string {
     oneOf(mode, ['host', 'none', 'bridge', 'default'], 'Use host, none, bridge or service:NAME, or list it under "networks"') !== 'host'
   )
     return '';
-  requireStacks(stack, mode);
   return instance === undefined ? 'host' : `instance:${instance}`;
 }
 
@@ -165,10 +164,10 @@ export function connectionOf(key: string, service: YamlValue, stack: Stack, netw
   return {
     config: {
       ...nameKeys(service),
-      ...given({ 'oci.dns.resolver': !keepsProfile && stack.server.hasStacks && 'true' }),
+      ...given({ 'oci.dns.resolver': !keepsProfile && 'true' }),
       ...(effective.length > 0 && resolverKeys(stack)),
     },
-    devices: { ...(keepsProfile ? {} : masks), ...own, ...portDevices(ports, stack, isOnMesh) },
+    devices: { ...(keepsProfile ? {} : masks), ...own, ...portDevices(ports, isOnMesh) },
     bridges: effective.flatMap((nic) => (typeOf(stack, nic) === 'bridge' ? [nic['network']!] : [])),
   };
 }

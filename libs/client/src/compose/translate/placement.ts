@@ -48,7 +48,7 @@ export function placementKeys(services: readonly Placed[], stack: Stack): Readon
       ...(label === undefined
         ? {}
         : { 'placement.label': shortened(stack, label), 'placement.policy': 'together', 'placement.enforcement': 'required' }),
-      'cluster.evacuate': stack.server.hasStacks && !group.some(isPinned) && 'refresh-migrate',
+      'cluster.evacuate': !group.some(isPinned) && 'refresh-migrate',
     });
     return names.map((name) => [name, config] as const);
   });

@@ -6,7 +6,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import type { YamlValue } from '../yaml-value.js';
 import { commandWords } from '../load/command-words.js';
 import { given, numberOf, oneOf, prefixed, requireKnownKeys, sizeOf } from './known-keys.js';
-import { requireStacks, type Stack } from './stack.js';
+import type { Stack } from './stack.js';
 
 function wordsOf(value: YamlValue, { files }: Stack): string[] {
   if (value.kind === 'list') return value.texts();
@@ -23,23 +23,18 @@ function commandKeys(service: YamlValue, stack: Stack): ConfigMap {
   return words.length > 0 ? { 'oci.entrypoint': joinWords(words) } : entrypoint.fail('an empty entrypoint needs a command');
 }
 
-function environmentKeys(environment: YamlValue, { server, files }: Stack): ConfigMap {
+function environmentKeys(environment: YamlValue): ConfigMap {
   const all = Object.entries(environment.map((value) => (value.isGiven ? value : undefined)).textMap());
-  const needsJson = (text: string): boolean => text === '' || (server.hasStacks && /[\n\r]/.test(text));
+  const needsJson = (text: string): boolean => text === '' || /[\n\r]/.test(text);
   const special = all.filter(([, text]) => needsJson(text)).sort(([a], [b]) => (a < b ? -1 : 1));
   const config = prefixed('environment.', Object.fromEntries(all.filter(([, text]) => !needsJson(text))));
   if (special.length === 0) return config;
-  if (server.hasStacks) return { ...config, 'oci.environment': JSON.stringify(Object.fromEntries(special)) };
-  files.warn(environment.problem(`this server has no empty variables, so these are not set: ${special.map(([name]) => name).join(', ')}`));
-  return config;
+  return { ...config, 'oci.environment': JSON.stringify(Object.fromEntries(special)) };
 }
 
-function userKeys(user: YamlValue, stack: Stack): ConfigMap {
-  const [, uid, gid = '0'] = /^(\d+)(?::(\d+))?$/.exec(user.text().replaceAll('root', '0')) ?? [];
-  if (uid !== undefined && !stack.server.hasStacks) return { 'oci.uid': uid, 'oci.gid': gid };
+function userKeys(user: YamlValue): ConfigMap {
   // As `${UID}:${GID}` reads without these variables.
   const text = user.text().replace(/:$/, '').replace(/^:/, '0:');
-  if (text !== '') requireStacks(stack, user);
   return given({ 'oci.user': text });
 }
 
@@ -88,18 +83,17 @@ function restartPolicy(service: YamlValue): YamlValue {
   return policy.with(condition.replace(/^(any)?$/, 'always').replace('none', 'no'));
 }
 
-function restartKeys(value: YamlValue, stack: Stack): ConfigMap {
+function restartKeys(value: YamlValue): ConfigMap {
   const policy = value.text().replace(/:0$/, '');
   if (['', 'no', 'false'].includes(policy)) return { 'boot.autostart': 'false' };
   if (/^on-failure(:\d+)?$/.test(policy)) {
-    requireStacks(stack, value);
     return { 'boot.autostart': 'false', 'boot.autorestart': 'true', 'boot.autorestart.policy': policy };
   }
   oneOf(value, ['no', 'always', 'unless-stopped', 'on-failure']);
   return given({
     'boot.autostart': policy === 'always' && 'true',
     'boot.autorestart': 'true',
-    'boot.autorestart.policy': stack.server.hasStacks && 'always',
+    'boot.autorestart.policy': 'always',
   });
 }
 
@@ -124,10 +118,10 @@ function logKeys(logging: YamlValue, { files }: Stack): ConfigMap {
 export function processKeys(service: YamlValue, stack: Stack): ConfigMap {
   const grace = service.get('stop_grace_period');
   return {
-    ...restartKeys(restartPolicy(service), stack),
+    ...restartKeys(restartPolicy(service)),
     ...commandKeys(service, stack),
-    ...environmentKeys(service.get('environment'), stack),
-    ...userKeys(service.get('user'), stack),
+    ...environmentKeys(service.get('environment')),
+    ...userKeys(service.get('user')),
     ...healthKeys(service.get('healthcheck')),
     ...logKeys(service.get('logging'), stack),
     ...given({

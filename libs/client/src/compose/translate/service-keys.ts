@@ -1,7 +1,6 @@
 /** Which keys of a service are translated, and what to do about the others. */
 import type { YamlValue } from '../yaml-value.js';
 import { numberOf, oneOf, requireKnownKeys, unknownKeys } from './known-keys.js';
-import { type Stack, TOO_OLD } from './stack.js';
 
 const words = (text: string): string[] => text.trim().split(/\s+/);
 
@@ -9,12 +8,8 @@ const TRANSLATED = words(`
   image build container_name depends_on profiles ports volumes volumes_from tmpfs devices networks network_mode links mac_address
   command entrypoint working_dir user environment labels healthcheck restart stop_grace_period privileged sysctls ulimits dns dns_search
   deploy scale cpus cpuset cpu_shares cpu_quota cpu_period mem_limit memswap_limit pids_limit oom_score_adj platform init tty stdin_open
-  mem_reservation`);
-
-/** These need the keys that came with stacks. */
-const NEWER = words(`
-  hostname domainname extra_hosts dns_opt cap_add cap_drop security_opt shm_size read_only group_add secrets configs logging
-  stop_signal pull_policy`);
+  mem_reservation hostname domainname extra_hosts dns_opt cap_add cap_drop security_opt shm_size read_only group_add secrets configs
+  logging stop_signal pull_policy`);
 
 /** These change nothing in a container of Docker on cgroups v2 either. */
 const WITHOUT_EFFECT = words('expose attach develop annotations mem_swappiness oom_kill_disable');
@@ -30,7 +25,7 @@ const FIXED: Readonly<Record<string, readonly string[]>> = {
   runtime: ['runc', 'crun'],
 };
 
-export const SERVICE_KEYS: readonly string[] = [...TRANSLATED, ...WITHOUT_EFFECT, ...NEWER];
+export const SERVICE_KEYS: readonly string[] = [...TRANSLATED, ...WITHOUT_EFFECT];
 
 export const SOCKET_ADVICE =
   'This server runs no Docker daemon. Remove it and configure the service without Docker, or run Docker in a system container. ' +
@@ -56,17 +51,16 @@ const ADVICE: Readonly<Record<string, string>> = {
   storage_opt: 'Set the size of the root disk below x-incus.devices',
   device_cgroup_rules: 'Name the devices under "devices", or add a device of type usb or unix-hotplug below x-incus.devices',
   pull_refresh_after: 'Use "pull_policy: always"',
-  ...Object.fromEntries(NEWER.map((key) => [key, TOO_OLD])),
 };
 
 /** Only Swarm reads these. */
 const SWARM = words('mode endpoint_mode labels update_config rollback_config placement');
 
 /** @throws Error that names each key that cannot be honoured */
-export function requireSupportedKeys(service: YamlValue, { server }: Stack): void {
+export function requireSupportedKeys(service: YamlValue): void {
   const fixed = Object.entries(FIXED).flatMap(([key, values]) => (['', ...values].includes(service.get(key).text()) ? [key] : []));
   const problems = [
-    ...unknownKeys(service, [...SERVICE_KEYS.filter((key) => server.hasStacks || !NEWER.includes(key)), ...fixed], ADVICE),
+    ...unknownKeys(service, [...SERVICE_KEYS, ...fixed], ADVICE),
     ...unknownKeys(service.get('deploy'), ['resources', 'restart_policy', 'replicas', ...SWARM]),
   ];
   if (problems.length > 0) throw new Error(problems.join('\n'));

@@ -1,6 +1,6 @@
 import type { Image } from '@incus/api/images/image.js';
 import type { InstanceSource } from '@incus/api/instances/instance.js';
-import { STACKS_EXTENSION, type StackLayout } from '@incus/api/server/stack.js';
+import type { StackLayout } from '@incus/api/server/stack.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { instanceNameError } from '@incus/api/values/names.js';
 import type { YamlValue } from '../yaml-value.js';
@@ -16,8 +16,6 @@ export interface KnownNetwork {
 /** What the translation needs to know of the server. */
 export interface ComposeServer {
   readonly project: string;
-  /** Without the extension for stacks, a server lacks the keys that came with it too. */
-  readonly hasStacks: boolean;
   readonly isClustered: boolean;
   /** Whether paths of the client are paths of the server. */
   readonly isLocal: boolean;
@@ -48,13 +46,6 @@ export interface Stack extends Pick<Project, 'name' | 'root' | 'inactiveServices
   readonly layout: StackLayout;
   readonly server: ComposeServer;
   readonly files: ComposeFiles;
-}
-
-export const TOO_OLD = `The server lacks the API extension "${STACKS_EXTENSION}". Upgrade it`;
-
-/** @throws Error unless the server has the keys that this value needs */
-export function requireStacks({ server }: Stack, value: YamlValue): void {
-  if (!server.hasStacks) value.fail(`not supported. ${TOO_OLD}`);
 }
 
 export const servicesOf = ({ root }: Stack): ReadonlyMap<string, YamlValue> => root.get('services').entries();

@@ -101,7 +101,7 @@ export class Translation {
   private instance(key: string, service: YamlValue, depth: number): Placed {
     const { stack } = this;
     const [name, own] = [instanceName(stack, key), service.get('x-incus')];
-    this.attempt(() => requireSupportedKeys(service, stack));
+    this.attempt(() => requireSupportedKeys(service));
     if (!/^[\w.-]+$/.test(key)) service.fail('the name of a service has only letters, digits, ".", "_" and "-"');
     if (instanceNameError(name) !== undefined)
       service.fail(`the name becomes that of an instance, so it has only letters, digits and dashes. ${stack.layout.reason}`);
@@ -124,9 +124,9 @@ export class Translation {
       ...connection?.config,
       ...given({
         'oci.files': filesText,
-        [SERVICE_KEY]: stack.server.hasStacks && key,
+        [SERVICE_KEY]: key,
         [SHARED_NETWORK_KEY]: stack.layout.shared_network !== undefined && 'true',
-        'backups.volumes': stack.server.hasStacks && 'stack',
+        'backups.volumes': 'stack',
       }),
     };
     const devices = {
@@ -160,11 +160,10 @@ export class Translation {
     const all = [...(this.dependencies.get(key) ?? [])]
       .filter(([other]) => !isScaledToZero(stack.root.get('services').get(other)))
       .map(([other, dependency]) => ({ name: instanceName(stack, other), ...dependency }));
-    const newer = stack.server.hasStacks ? all : [];
     return {
       depends_on: all.map(({ name }) => name),
-      waits_for: Object.fromEntries(newer.map(({ name, condition }) => [name, condition])),
-      restarts_with: newer.filter(({ restarts }) => restarts).map(({ name }) => name),
+      waits_for: Object.fromEntries(all.map(({ name, condition }) => [name, condition])),
+      restarts_with: all.filter(({ restarts }) => restarts).map(({ name }) => name),
     };
   }
 }

@@ -51,6 +51,6 @@ export function volumeOf(stack: Stack, key: string, value: YamlValue): StackVolu
   if (hasOptions) return { directory: boundDirectory(options) };
   const name = value.get('name').text();
   const object = volumeObject(stack, name || (isExternal ? key : `${stack.name}_${key}`), value);
-  // As in Docker, a volume of a fixed name may exist already. Release 0.3.0 would change its settings.
-  return { object: { ...object, exclusive: name === '' || stack.layout.data === undefined }, isExternal };
+  // As in Docker, a volume of a fixed name may exist already.
+  return { object: { ...object, exclusive: name === '' }, isExternal };
 }

@@ -1,9 +1,7 @@
 import type { ReactNode } from 'react';
-import { EGRESS_EXTENSION } from '@incus/api/instances/egress.js';
 import { EGRESS_KEY } from '@incus/api/instances/egress-config.js';
-import { LIFETIME_EXTENSION, LIFETIME_KEYS, NEVER } from '@incus/api/instances/lifetime.js';
+import { LIFETIME_KEYS, NEVER } from '@incus/api/instances/lifetime.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { useSession } from '../../../api/session.js';
 import { Select, TextField } from '../../../ui/fields.js';
 import { Card } from '../../../ui/page.js';
 import type { Inherited, Part } from './create-cards.js';
@@ -31,8 +29,6 @@ export function sandboxFacts(draft: Draft, inherited: Inherited, rules: ConfigMa
 
 /** When the instance ends, and where it may connect. */
 export function Sandbox({ draft, onChange, inherited, rules }: SandboxProps): ReactNode {
-  const extensions = useSession().server.api_extensions;
-  if (!extensions.includes(LIFETIME_EXTENSION)) return null;
   const maximum = rules['lifetime.max'] ? ` The project allows at most ${rules['lifetime.max']}.` : '';
   const ceiling = rules[EGRESS_KEY] ? " It can only narrow the project's list." : '';
   const actions = [
@@ -58,16 +54,14 @@ export function Sandbox({ draft, onChange, inherited, rules }: SandboxProps): Re
           options={actions}
         />
       </div>
-      {extensions.includes(EGRESS_EXTENSION) && (
-        <TextField
-          label="Allowed destinations"
-          field={EGRESS_KEY}
-          value={draft.egress}
-          onChange={(egress) => onChange({ egress })}
-          placeholder={defaultEgress(inherited, rules) || 'All'}
-          hint={`It can connect only to these, such as *.debian.org, github.com:22. Type “none” to allow nothing.${ceiling}`}
-        />
-      )}
+      <TextField
+        label="Allowed destinations"
+        field={EGRESS_KEY}
+        value={draft.egress}
+        onChange={(egress) => onChange({ egress })}
+        placeholder={defaultEgress(inherited, rules) || 'All'}
+        hint={`It can connect only to these, such as *.debian.org, github.com:22. Type “none” to allow nothing.${ceiling}`}
+      />
     </Card>
   );
 }

@@ -1,16 +1,8 @@
 import { Pencil, ShieldCheck } from 'lucide-react';
 import type { ReactNode } from 'react';
-import {
-  EGRESS_EXTENSION,
-  EGRESS_REASONS,
-  type EgressEntry,
-  egressEntriesOf,
-  type InstanceEgress,
-  refusedService,
-} from '@incus/api/instances/egress.js';
+import { EGRESS_REASONS, type EgressEntry, egressEntriesOf, type InstanceEgress, refusedService } from '@incus/api/instances/egress.js';
 import { EGRESS_KEY } from '@incus/api/instances/egress-config.js';
 import { useApi } from '../../../api/queries.js';
-import { useSession } from '../../../api/session.js';
 import { Button } from '../../../ui/button.js';
 import { openDialog } from '../../../ui/dialog.js';
 import { Empty, Notice, Problem } from '../../../ui/notice.js';
@@ -26,7 +18,7 @@ const HINTS = { [EGRESS_KEY]: 'Such as registry.npmjs.org, *.debian.org, github.
 
 /** Shown for an instance that has an allow list. */
 export function EgressCard({ instance, may }: TabProps): ReactNode {
-  const isOffered = useSession().server.api_extensions.includes(EGRESS_EXTENSION) && may('instance', 'can_access_console');
+  const isOffered = may('instance', 'can_access_console');
   const { data: egress, error } = useApi<InstanceEgress>(
     useIsLost(instance) || !isOffered ? undefined : instanceUrl(instance, '/x-egress'),
     {

@@ -2,7 +2,6 @@ import { type ReactNode, useState } from 'react';
 import type { Instance } from '@incus/api/instances/instance.js';
 import { appendQuery } from '@incus/client/calls.js';
 import { request, upload } from '../../../api/requests.js';
-import { useSession } from '../../../api/session.js';
 import { incus, projectFlag } from '../../../text/commands.js';
 import { startTask } from '../../../tray/tasks.js';
 import { ConfirmDialog, FormDialog } from '../../../ui/dialog.js';
@@ -25,8 +24,7 @@ export function UploadFile({ instance, path, existing }: At & { readonly existin
   const target = { instance, path: joined(path, file?.name ?? '') };
   const replaces = file !== undefined && existing.includes(file.name);
   // Not during the upgrade of a cluster from a release without it.
-  const isAtomic = useSession().server.api_extensions.includes('x_file_replace');
-  const headers = { 'x-incus-mode': '0644', ...(isAtomic && { 'x-incus-write': 'x-replace' }) };
+  const headers = { 'x-incus-mode': '0644', 'x-incus-write': 'x-replace' };
   const send = async (): Promise<void> => {
     if (file === undefined) return;
     void startTask({
@@ -46,9 +44,8 @@ export function UploadFile({ instance, path, existing }: At & { readonly existin
       <FileField label="File" required onChange={setFile} />
       {replaces && (
         <Notice tone="warning">
-          You will lose the current content of {target.path}
-          {isAtomic ? ' when the upload is complete' : ', even if the upload fails'}.
-          {isAtomic && ' The new file gets its owner and mode, but not its ACLs and extended attributes.'}
+          You will lose the current content of {target.path} when the upload is complete. The new file gets its owner and mode, but not its
+          ACLs and extended attributes.
         </Notice>
       )}
     </FormDialog>

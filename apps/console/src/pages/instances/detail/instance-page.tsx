@@ -1,7 +1,6 @@
 import { Copy, Disc3, GitFork, MoveRight, Pencil, SquareTerminal, Trash2 } from 'lucide-react';
 import { type ReactNode, Suspense, useState } from 'react';
 import type { Instance } from '@incus/api/instances/instance.js';
-import { FORKS_EXTENSION } from '@incus/api/instances/instance-fork.js';
 import { useNavigate, usePathParameters } from '../../../api/location.js';
 import { useApi } from '../../../api/queries.js';
 import { request, useAction } from '../../../api/requests.js';
@@ -158,7 +157,7 @@ function MoreActions({
   const navigate = useNavigate();
   const { name, project } = instance;
   const canEdit = may('instance', 'can_edit');
-  const canFork = useSession().server.api_extensions.includes(FORKS_EXTENSION) && may('project', 'can_create_instances');
+  const canFork = may('project', 'can_create_instances');
   const rename = (
     <RenameDialog
       name={name}

@@ -1,13 +1,11 @@
 import { useQuery } from '@tanstack/react-query';
 import { Download, RotateCw, ScrollText } from 'lucide-react';
 import { type ReactNode, useDeferredValue, useLayoutEffect, useMemo, useRef, useState } from 'react';
-import { DETACHED_COMMANDS_EXTENSION } from '@incus/api/instances/instance-command.js';
 import { isApplication } from '@incus/api/instances/oci-config.js';
 import { download } from '../../../api/client.js';
 import { useSearchParameter } from '../../../api/location.js';
 import { queryClient, useApi } from '../../../api/queries.js';
 import { useAction } from '../../../api/requests.js';
-import { useSession } from '../../../api/session.js';
 import { countOf } from '../../../text/format.js';
 import { matcherOf } from '../../../text/search.js';
 import { Button } from '../../../ui/button.js';
@@ -22,7 +20,7 @@ import type { TabProps } from './tab.js';
 const FOLLOW_MS = 2000;
 
 export function LogsTab({ instance, may }: TabProps): ReactNode {
-  const hasCommands = useSession().server.api_extensions.includes(DETACHED_COMMANDS_EXTENSION) && instance.type === 'container';
+  const hasCommands = instance.type === 'container';
   return (
     <>
       {hasCommands && may('instance', 'can_exec') && <CommandsCard instance={instance} />}

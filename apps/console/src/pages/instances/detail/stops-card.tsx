@@ -1,10 +1,9 @@
 import type { ReactNode } from 'react';
-import { ENDS_EXTENSION, type InstanceEnd, type InstanceEnds, restartsText } from '@incus/api/instances/instance-end.js';
+import { type InstanceEnd, type InstanceEnds, restartsText } from '@incus/api/instances/instance-end.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import { appendQuery, path } from '@incus/client/calls.js';
 import type { UseQueryResult } from '@tanstack/react-query';
 import { useApi } from '../../../api/queries.js';
-import { useSession } from '../../../api/session.js';
 import { capitalised } from '../../../text/format.js';
 import { Problem } from '../../../ui/notice.js';
 import { Card } from '../../../ui/page.js';
@@ -15,8 +14,7 @@ import { Status, Time } from '../../../ui/values.js';
 const READ_MS = 15_000;
 
 export function useEnds({ name, project }: Instance): UseQueryResult<InstanceEnds> {
-  const isServed = useSession().server.api_extensions.includes(ENDS_EXTENSION);
-  return useApi<InstanceEnds>(isServed ? appendQuery(path`/1.0/x-instance-ends/${name}`, { project }) : undefined, { everyMs: READ_MS });
+  return useApi<InstanceEnds>(appendQuery(path`/1.0/x-instance-ends/${name}`, { project }), { everyMs: READ_MS });
 }
 
 /** Undefined unless the instance is stopped after a failure. */

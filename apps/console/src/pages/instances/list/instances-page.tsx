@@ -29,8 +29,7 @@ const STATES = [
 ];
 
 export function InstancesPage(): ReactNode {
-  const { project, projects, server } = useSession();
-  const canImport = server.api_extensions.includes('x_guest_import');
+  const { project, projects } = useSession();
   const [scope, setScope] = useSearchParameter('all-projects');
   const instances = useInstanceSummaries(scope === '' ? project : undefined);
   const create = useMay()('project', 'can_create_instances') && (
@@ -48,7 +47,7 @@ export function InstancesPage(): ReactNode {
       actions={
         <>
           {allProjects}
-          {create && canImport && (
+          {create && (
             <ButtonLink to="/import-instance" icon={Upload}>
               Import
             </ButtonLink>

@@ -25,7 +25,7 @@ beforeEach(() => {
 afterAll(() => rmSync(top, { recursive: true }));
 
 const SERVER: ComposeServer = {
-  ...{ project: 'default', hasStacks: true, isClustered: false, isLocal: true, sharedPools: [] },
+  ...{ project: 'default', isClustered: false, isLocal: true, sharedPools: [] },
   profileDevices: { root: { type: 'disk', path: '/', pool: 'pool' }, lan: { type: 'nic', network: 'br0' } },
   networks: [
     { name: 'br0', type: 'bridge', config: {} },
@@ -37,7 +37,6 @@ const SERVER: ComposeServer = {
   sha256: (text) => createHash('sha256').update(text).digest('hex'),
 };
 const EARLIER_SET: Partial<ComposeServer> = { layoutOf: async () => ({ own_networks: false, reason: 'An earlier release applied it' }) };
-const OLD_SERVER = { ...EARLIER_SET, hasStacks: false };
 const CLUSTER = { isClustered: true, isLocal: false };
 
 function write(files: Record<string, string | Buffer>): void {
@@ -144,12 +143,13 @@ volumes: { data: }
   const asWindowsSavesIt = Buffer.from(`\ufeff${text}`, 'utf16le');
   beforeEach(() => write({ '.env': 'TAG=1.10\r\nDB_URL="db/${TAG}"\r\n', 'db.env': "FROM_FILE='$kept'\nURL=$DB_URL\nBOTH=file\n" }));
 
-  test('gets no new key on a server without stacks', async () => {
-    const { app_data: volume, web, db } = await translated(asWindowsSavesIt, OLD_SERVER);
+  test('is translated for a stack on the default network', async () => {
+    const { app_data: volume, web, db } = await translated(asWindowsSavesIt, EARLIER_SET);
     expect(volume).toMatchObject({ kind: 'volume', pool: 'pool', exclusive: true });
     expect(web).toMatchObject({ image: 'web:1.10', depends_on: ['db'], restart: true, exclusive: true });
-    expect(web?.waits_for).toEqual({});
+    expect(web?.waits_for).toEqual({ db: 'healthy' });
     expect(web?.config).toEqual({
+      ...{ 'user.compose.service': 'web', 'backups.volumes': 'stack', 'boot.autorestart.policy': 'always' },
       ...{ 'boot.autorestart': 'true', 'boot.autostart.priority': '-1', 'boot.stop.priority': '1' },
       ...{ 'limits.memory': '1024MiB', 'oci.command': "serve --title 'a b'" },
     });
@@ -163,8 +163,9 @@ volumes: { data: }
         'boot.autostart': 'false',
         'healthcheck.command': '["ready","-q"]',
         'healthcheck.interval': '1s',
-        'oci.uid': '70',
-        'oci.gid': '0',
+        'oci.user': '70',
+        'user.compose.service': 'db',
+        'backups.volumes': 'stack',
       },
     });
     expect(db?.devices).toEqual({
@@ -174,7 +175,9 @@ volumes: { data: }
         source: join(directory, 'db.env'),
         path: '/etc/db.env',
         readonly: 'true',
-        shift: 'true',
+        shift: 'auto',
+        recursive: 'true',
+        'source.create': 'true',
       },
     });
   });
@@ -182,17 +185,14 @@ volumes: { data: }
   test('keeps its instances, volumes and device names after an upgrade', async () => {
     const names = async (server: Partial<ComposeServer>): Promise<unknown> =>
       Object.values(await translated(`name: My.App\n${text}`, server)).map(({ name, devices }) => [name, Object.keys(devices)]);
-    expect(await names(EARLIER_SET)).toEqual(await names(OLD_SERVER));
     expect(await names(EARLIER_SET)).toContainEqual(['My.App_data', []]);
     expect(await names({})).toContainEqual(['myapp_data', []]);
   });
 
-  test.each([
-    ['hostname: a', OLD_SERVER, /hostname: not supported. The server lacks/],
-    ['restart: on-failure', OLD_SERVER, /restart: not supported. The server lacks/],
-    ['volumes: ["./missing:/data"]', OLD_SERVER, /missing does not exist/],
-    ['networks: [back]', EARLIER_SET, /networks.back: the stack cannot have networks of its own. An earlier release/],
-  ])('cannot get %s', (keys, server, message) => expect(service(keys, 'networks: { back: }', server)).rejects.toThrow(message));
+  test.each([['networks: [back]', EARLIER_SET, /networks.back: the stack cannot have networks of its own. An earlier release/]])(
+    'cannot get %s',
+    (keys, server, message) => expect(service(keys, 'networks: { back: }', server)).rejects.toThrow(message),
+  );
 });
 
 describe('loading', () => {

@@ -69,8 +69,6 @@ function isChangedService({ facts }: Scene, { stored, edited, wanted }: Versions
 
 function reasonToKeep(scene: Scene, { stored, edited, wanted }: Versions): string | undefined {
   if (!isTrue(edited.expandedConfig[RECREATE_KEY])) return `it does not have ${RECREATE_KEY}=true`;
-  // A client of 0.3.0 translates the same file to other keys.
-  if ('oci.init' in stored.config && !('oci.init' in wanted.config)) return 'a newer client has created it';
   if (isTrue(stored.expandedConfig['security.protection.delete'])) return 'it has security.protection.delete';
   if (!scene.may('POST', wanted, objectUrl(wanted, 'rebuild'))) return 'you may not rebuild it';
   const unkept = unkeptPaths(stored);

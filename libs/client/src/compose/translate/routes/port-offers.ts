@@ -113,8 +113,8 @@ function namedRoutes(plain: Published, { key, service, offers }: Publisher, rout
 
 /** An offer with the name of one in `publisher.offers` takes its place. */
 export function portOffers(publisher: Publisher, routers: readonly Router[], stack: Stack): RouteOffer[] {
-  const { proxy, route_options: hasOptions } = stack.layout;
-  if (proxy === undefined || hasOptions !== true) return [];
+  const { proxy } = stack.layout;
+  if (proxy === undefined) return [];
   const plain = publishedAt(publisher.devices, proxy.http_port, proxy.addresses);
   const tls = publishedAt(publisher.devices, proxy.https_port, proxy.addresses);
   const isJoined = tls !== undefined && tls.allow === plain?.allow;

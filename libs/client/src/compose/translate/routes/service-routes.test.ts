@@ -14,11 +14,10 @@ describe('x-incus.routes', () => {
     expect(await translate({ web: { 'x-incus': { routes }, ...more } })).toMatchObject({ routes: expected, offers: [], warnings: '' });
   });
 
-  test('is refused for an ambiguous port, an invalid host and an older server', async () => {
+  test('is refused for an ambiguous port and an invalid host', async () => {
     const web = { 'x-incus': { routes: 'a.test' } };
     await expect(translate({ web: { ...web, expose: [1, 2] } })).rejects.toThrow('services.web.x-incus.routes: the service has several');
     await expect(translate({ web: { 'x-incus': { routes: 'shop..test' } } })).rejects.toThrow('is not a host name');
-    await expect(translate({ web }, { routes: undefined })).rejects.toThrow('x_routes');
   });
 
   test('warns if it publishes what a middleware protected', async () => {
@@ -45,7 +44,6 @@ describe('Traefik labels', () => {
     ['routers.web.tls.options=mtls', 'option "tls.options"'],
     ['routers.web.entrypoints=vpn', '"vpn" may be private'],
     ['routers.web.service=api@internal', 'do not define its service'],
-    ['services.x.loadbalancer.server.scheme=https', 'needs the option backend'],
     ['services.x.loadbalancer.server.scheme=ftp', 'not HTTP'],
     [`${PLAIN} && ClientIP(\`10.0.0.0/8\`)`, 'its rule is not'],
     [`${PLAIN} && !PathPrefix(\`/admin\`)`, 'its rule is not'],
@@ -86,10 +84,9 @@ describe('Traefik labels', () => {
     expect((await translate({ web: replica, other: labelled(PLAIN) })).ifAccepted).toBe('');
   });
 
-  test('are ignored if they are disabled, or the server has no routes', async () => {
+  test('are ignored if they are disabled', async () => {
     const web = labelled(PLAIN);
     expect((await translate({ web: { labels: [...web.labels, 'traefik.enable=False'] } })).offers).toEqual([]);
-    expect((await translate({ web }, { routes: undefined })).offers).toEqual([]);
   });
 
   test('stay accepted until they get middleware, and a further host is offered again', async () => {

@@ -1,6 +1,5 @@
 /** The routes of a service: those of `x-incus`, and those that replace its published ports and what it asks of other proxies. */
 import { routeKeys, routeName, ROUTES_KEY, routesOf, type RouteSpec } from '@incus/api/ingress/route-config.js';
-import { givenOptions, ROUTE_OPTIONS_EXTENSION } from '@incus/api/ingress/route-options.js';
 import type { ApplyObject } from '@incus/api/server/apply.js';
 import { ACCEPTED_ROUTES_KEY } from '@incus/api/server/stack.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
@@ -13,17 +12,16 @@ import { lackedProtection, offersOf, overlaps } from './offers.js';
 import { portOffers } from './port-offers.js';
 import type { Router } from './router.js';
 import { traefikRouters } from './traefik-routers.js';
-import { lacksExtension, writtenRoutes } from './written-routes.js';
+import { writtenRoutes } from './written-routes.js';
 
 export function routersOf(stack: Stack): Router[] {
   const services = servicesOf(stack);
-  if (stack.layout.routes === undefined) return [];
   return [...traefikRouters(services), ...[...services].flatMap(([key, service]) => coolifyRouters(key, service))];
 }
 
-function writtenKeys(service: YamlValue, routers: readonly Router[], { layout, files }: Stack): ConfigMap {
+function writtenKeys(service: YamlValue, routers: readonly Router[], { files }: Stack): ConfigMap {
   const value = service.get('x-incus').get('routes');
-  const routes = writtenRoutes(service, layout);
+  const routes = writtenRoutes(service);
   for (const router of routers)
     for (const route of routes.filter((one) => overlaps(router, one))) {
       const lack = lackedProtection(router, route);
@@ -33,15 +31,11 @@ function writtenKeys(service: YamlValue, routers: readonly Router[], { layout, f
   return routeKeys(routes);
 }
 
-function routerOffers(key: string, routers: readonly Router[], { layout, files }: Stack): RouteOffer[] {
-  const supported = (routes: RouteSpec[] | string): RouteSpec[] | string => {
-    const [option] = typeof routes === 'string' || layout.route_options ? [] : routes.flatMap(({ options }) => givenOptions(options));
-    return option === undefined ? routes : `it needs the option ${option}. ${lacksExtension(ROUTE_OPTIONS_EXTENSION)}`;
-  };
+function routerOffers(key: string, routers: readonly Router[], { files }: Stack): RouteOffer[] {
   return routers
     .filter((router) => router.service === key)
     .flatMap((router) => {
-      const routes = supported(offersOf(router, routers));
+      const routes = offersOf(router, routers);
       if (typeof routes !== 'string') return routes.map((route) => ({ ...route, source: router.title }));
       files.warn(router.origin.problem(`${router.title} is not offered as a route: ${routes}`));
       return [];

@@ -1,8 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { translateRoutes } from '../../../../../../test/fixtures/compose-routes.js';
 
-const translate = (routes: unknown, more = {}, hasOptions = true) =>
-  translateRoutes({ web: { 'x-incus': { routes }, ...more } }, { route_options: hasOptions });
+const translate = (routes: unknown, more = {}) => translateRoutes({ web: { 'x-incus': { routes }, ...more } });
 
 test('options are taken as text, lists and maps, and a password stays as it is written', async () => {
   const { routes, options } = await translate([
@@ -47,10 +46,4 @@ test.each<[object, string]>([
   expect(message).toMatch(/compose\.yaml:\d+: services\.web\.x-incus\.routes/);
   expect(message).toContain(reason);
   expect(message).not.toContain('secret');
-});
-
-test('a server without options refuses them by name', async () => {
-  await expect(translate({ route: 'a.test', allow: 'private' }, {}, false)).rejects.toThrow(/routes\.allow: .*x_route_options/);
-  await expect(translate('*', {}, false)).rejects.toThrow('x_route_options');
-  expect((await translate({ route: 'a.test' }, {}, false)).routes).toBe('a.test');
 });

@@ -1,17 +1,14 @@
 /** Reads `x-incus.routes`. */
-import { DEFAULT_HOST, formatRoutes, hasTlsBackend, routesError, type RouteSpec } from '@incus/api/ingress/route-config.js';
+import { formatRoutes, hasTlsBackend, routesError, type RouteSpec } from '@incus/api/ingress/route-config.js';
 import {
   givenOptions,
   ROUTE_OPTION_NAMES,
   ROUTE_OPTIONS,
-  ROUTE_OPTIONS_EXTENSION,
   type RouteOptionName,
   type RouteOptions,
 } from '@incus/api/ingress/route-options.js';
 import { listItemsOf } from '@incus/api/ingress/value-parts.js';
 import { routeProblem } from '@incus/api/ingress/route-rules.js';
-import { ROUTES_EXTENSION } from '@incus/api/ingress/route.js';
-import type { StackLayout } from '@incus/api/server/stack.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { parseTypedRoute } from '../../../typed-route.js';
 import type { YamlValue } from '../../yaml-value.js';
@@ -20,9 +17,6 @@ import { onlyPortOf, tcpPortsOf, tlsPortOf } from './router.js';
 
 /** A variable that is not set must not open the route. */
 const NEVER_EMPTY: readonly RouteOptionName[] = ['allow', 'password'];
-
-export const lacksExtension = (extension: string): string =>
-  `The server or a cluster member lacks the API extension "${extension}". Upgrade it`;
 
 const itemsOf = (value: YamlValue): readonly YamlValue[] => (value.kind === 'list' ? value.items() : [value]);
 
@@ -48,7 +42,7 @@ function optionText(name: RouteOptionName, value: YamlValue): string {
   }
 }
 
-function optionsIn(item: YamlValue, layout: StackLayout): RouteOptions {
+function optionsIn(item: YamlValue): RouteOptions {
   requireKnownKeys(item, ['route', ...ROUTE_OPTION_NAMES]);
   if (!item.entries().has('route')) item.fail('expected the key "route", as in { route: shop.example.com:3000, allow: private }');
   const pairs = ROUTE_OPTION_NAMES.filter((name) => item.entries().has(name)).map((name) => {
@@ -56,7 +50,6 @@ function optionsIn(item: YamlValue, layout: StackLayout): RouteOptions {
     const text = optionText(name, value);
     if (text === '' && NEVER_EMPTY.includes(name)) value.fail('it is empty. Give it a value, or remove it');
     if (text === '') return [name, text] as const;
-    if (layout.route_options !== true) value.fail(`not supported. ${lacksExtension(ROUTE_OPTIONS_EXTENSION)}`);
     const error = ROUTE_OPTIONS[name].check(text);
     return error === undefined ? ([name, text] as const) : value.fail(error);
   });
@@ -70,15 +63,12 @@ function withDefaultPort(route: RouteSpec, service: YamlValue): RouteSpec | unde
   return port === undefined ? undefined : { ...route, port };
 }
 
-function routesIn(item: YamlValue, service: YamlValue, layout: StackLayout): RouteSpec[] {
+function routesIn(item: YamlValue, service: YamlValue): RouteSpec[] {
   const value = item.kind === 'map' ? item.get('route') : item;
-  const options = item.kind === 'map' ? optionsIn(item, layout) : {};
+  const options = item.kind === 'map' ? optionsIn(item) : {};
   return listItemsOf(value.text()).map((text) => {
     const route = parseTypedRoute(text);
     if (typeof route === 'string') return value.fail(route);
-    if (layout.routes === undefined) value.fail(`not supported. ${lacksExtension(ROUTES_EXTENSION)}`);
-    if (route.host === DEFAULT_HOST && layout.route_options !== true)
-      value.fail(`the route "${DEFAULT_HOST}" is not supported. ${lacksExtension(ROUTE_OPTIONS_EXTENSION)}`);
     return (
       withDefaultPort({ ...route, options }, service) ??
       value.fail(`the service has several ports. Name one, as in ${quote(`${text}:8080`)}`)
@@ -87,9 +77,9 @@ function routesIn(item: YamlValue, service: YamlValue, layout: StackLayout): Rou
 }
 
 /** A password stays as it is written, because a new salt would be a change in every plan. @throws Error that names the file and the line */
-export function writtenRoutes(service: YamlValue, layout: StackLayout): RouteSpec[] {
+export function writtenRoutes(service: YamlValue): RouteSpec[] {
   const value = service.get('x-incus').get('routes');
-  const written = itemsOf(value).flatMap((item) => routesIn(item, service, layout).map((route) => ({ item, route })));
+  const written = itemsOf(value).flatMap((item) => routesIn(item, service).map((route) => ({ item, route })));
   const routes = written.map(({ route }) => route);
   const error = routesError(formatRoutes(routes));
   if (error !== undefined) value.fail(error);
