@@ -72,7 +72,7 @@ export async function createApplication(base: Base): Promise<Application> {
   const trustedClock = new TrustedClock({ file, others: clocksOf(peers), log });
   const trust = new ReplicatedTrust(store, log, authority, () => trustedClock.agreedMs());
   const config: ServerConfig = () => http.nest.get(ServerConfigService).values();
-  const browsers = new BrowserLogins(store, trust, peers.gate, () => trustedClock.latestMs(), new LoginRenewals(store, trust, log));
+  const browsers = new BrowserLogins(store, trust, () => trustedClock.latestMs(), new LoginRenewals(store, trust, log));
   const logins = new Logins(store, trust, browsers, log, trustedClock);
   const operations = (): OperationsService => http.nest.get(OperationsService);
   const auditor = new AuditTrail({

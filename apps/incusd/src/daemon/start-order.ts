@@ -202,7 +202,6 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(OwnInstances),
     nest.get(ClusterInstances),
     nest.get(LeaseKeeper),
-    { start: () => floating.prepare() },
     shutdown,
     nest.get(GuestLeases),
     { start: () => registerUpgrades(nest) },

@@ -10,7 +10,6 @@ import { compressionError } from '@incus/drivers/image/packing/image-pack.js';
 import { checkTpmAuthority } from '@incus/drivers/instance/qemu/devices/tpm-certificates.js';
 import { changedValues } from '@incus/api/values/stored-values.js';
 import { nameLookups } from '@incus/drivers/host/network/name-lookups.js';
-import { ROUTES_KEY } from '@incus/api/ingress/route-config.js';
 import { requireServerRoutesAllowed } from '@incus/db/repositories/admission/route-claims.js';
 import type { View } from '@incus/db/store/store.js';
 import type { Caller } from '../core/access/caller.js';
@@ -61,7 +60,6 @@ export class ServerConfigUpdate {
     await this.addresses.requireFreeForServices(before, after);
     const hostAddresses = this.addresses.hostAddresses();
     checkServerRoutes(before, after, hostAddresses);
-    if (after[ROUTES_KEY] && !before[ROUTES_KEY]) this.peers.gate.require('routeOptions', 'give the server a route');
     const requireClaims = (view: View): void => {
       requireFreeIngressPorts(view, before, after, hostAddresses);
       requireServerRoutesAllowed(view, before, after);

@@ -1,13 +1,10 @@
 import { Module } from '@nestjs/common';
-import { supportedExtensions } from './supported-extensions.js';
 import { EventTargets } from '../core/events/targets/event-targets.service.js';
 import { SyslogListener } from '../core/events/syslog-listener.js';
 import { DriverFactsService } from '../instances/drivers/driver-facts.service.js';
 import { DriversModule } from '../instances/drivers/drivers.module.js';
 import { NetworksModule } from '../networks/networks.module.js';
 import { DriverFacts } from '../instances/drivers/driver-facts.port.js';
-import { type Peers, PeersOf } from '../core/member/peers.js';
-import { ExtensionListOf } from './extensions.js';
 import { HttpsListener } from './https-listener.js';
 import { InternalController } from './internal.controller.js';
 import { ServerController } from './server.controller.js';
@@ -46,7 +43,6 @@ import { HostDisksService } from './host/host-disks.service.js';
     EventTargets,
     SqlService,
     { provide: DriverFacts.token, useExisting: DriverFactsService },
-    { provide: ExtensionListOf.token, inject: [PeersOf.token], useFactory: (peers: Peers) => () => supportedExtensions(peers.gate) },
   ],
   exports: [DoctorService, ServerConfigService, HttpsListener],
 })

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { Server, ServerUntrusted } from '@incus/api/server/server.js';
 import { type Caller, isTrusted } from '../core/access/caller.js';
 import { oidcSettings } from '../core/access/oidc-settings.js';
-import { type ExtensionList, ExtensionListOf } from './extensions.js';
+import { supportedExtensions } from './supported-extensions.js';
 import { ServerConfigService } from './server-config.service.js';
 import { EnvironmentService } from './environment.service.js';
 
@@ -12,7 +12,6 @@ export class ServerService {
   constructor(
     @Inject(ServerConfigService) private readonly stored: ServerConfigService,
     @Inject(EnvironmentService) private readonly environment: EnvironmentService,
-    @ExtensionListOf private readonly extensions: ExtensionList,
   ) {}
 
   async show(caller: Caller): Promise<Server | ServerUntrusted> {
@@ -30,7 +29,7 @@ export class ServerService {
   private untrusted(): ServerUntrusted {
     return {
       config: {},
-      api_extensions: [...this.extensions()],
+      api_extensions: [...supportedExtensions()],
       api_status: 'stable',
       api_version: '1.0',
       auth: 'untrusted',

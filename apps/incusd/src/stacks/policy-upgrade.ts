@@ -7,7 +7,7 @@ import { quote } from '@incus/api/values/go-text.js';
 import { type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { putWarning } from '@incus/db/repositories/server/warnings.repository.js';
-import { storesPolicy, unmarkUpgraded, upgradedStackIds } from '@incus/db/repositories/stacks/stack-policy.repository.js';
+import { unmarkUpgraded, upgradedStackIds } from '@incus/db/repositories/stacks/stack-policy.repository.js';
 import { findStackById } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import { Injectable } from '@nestjs/common';
@@ -23,7 +23,7 @@ import { keysText } from '../protection/setup/changes.js';
 const STACKS_AT_ONCE = 20;
 const RETRY_MS = 10_000;
 
-/** Gives the stacks of earlier releases the policy of their services, once. The leader does it, after the schema step. */
+/** Gives the stacks of earlier releases the policy of their services, once. The leader does it. */
 @Injectable()
 export class PolicyUpgrade {
   private readonly passes = new Loop(
@@ -49,7 +49,6 @@ export class PolicyUpgrade {
 
   private async upgradeAll(): Promise<void> {
     while (!this.passes.isStopped) {
-      if (!this.store.readNow(storesPolicy)) return this.passes.after(RETRY_MS);
       const ids = this.store.readNow((view) => upgradedStackIds(view, STACKS_AT_ONCE));
       if (ids.length === 0) return;
       if (this.store.log.status().role !== 'leader') return this.passes.after(RETRY_MS);

@@ -24,7 +24,7 @@ import { portObstacles } from '../instances/placement/taken-ports.js';
 import { type Peers, PeersOf } from '../core/member/peers.js';
 import { StepRouter } from '../cluster/evacuation/step-router.js';
 import { keepsMemory } from '../core/keeps-memory.js';
-import { demandMoves, idsOf, moveGroupOf } from '../projects/stacks/workload-groups.js';
+import { demandMoves, idsOf, groupOf } from '../projects/stacks/workload-groups.js';
 import { requireSameStack, type StackRef } from './stack-ref.js';
 
 interface MoveState {
@@ -82,7 +82,7 @@ export class StackMoves {
     await this.updates.clearAway(run, held);
     await held.holdMembers();
     const services = servicesIn(this.store, held).filter(({ instance }) => instance.location !== member);
-    const groups = this.store.readNow((view) => services.flatMap(({ instance }) => moveGroupOf(view, instance)));
+    const groups = this.store.readNow((view) => services.flatMap(({ instance }) => groupOf(view, instance)));
     const leaving = [...new Map(groups.map((instance) => [instance.id, instance])).values()];
     if (leaving.length === 0) throw invalid(`The stack is on ${quote(member)} already`);
     const to = await this.store.read((view) => {
@@ -151,7 +151,7 @@ export class StackMoves {
   /** The instance, and those of its group that this move takes from the same member. */
   private groupWith(instance: InstanceRecord, from: number, held: HeldStack<MoveState>): InstanceRecord[] {
     const { moves = [] } = held.workflow.state;
-    const group = this.store.readNow((view) => moveGroupOf(view, instance));
+    const group = this.store.readNow((view) => groupOf(view, instance));
     return group.filter(({ id }) => moves.some((move) => move.instance === id && move.from === from));
   }
 
@@ -184,7 +184,7 @@ function requireMovable(view: View, instance: InstanceRecord, member: string): v
   const obstacle =
     pin === undefined
       ? (sharedRootObstacle(view, instance) ??
-        volumeObstacle(view, planReplication(view, instance, isSharedPool), getNode(view, member).id, idsOf(moveGroupOf(view, instance))))
+        volumeObstacle(view, planReplication(view, instance, isSharedPool), getNode(view, member).id, idsOf(groupOf(view, instance))))
       : `It uses ${pin} of its host`;
   const taken = portObstacles(view, instance).get(member);
   if (taken !== undefined) throw invalid(`Nothing was changed. Instance ${quote(instance.name)} cannot move: ${member} ${taken}`);

@@ -4,19 +4,14 @@ import { Controller, Inject, Patch } from '@nestjs/common';
 import type { Caller } from '../core/access/caller.js';
 import { type Reply, sync } from '../core/http/reply.js';
 import { CallerOf, Json, PathName } from '../core/http/request.js';
-import { type Peers, PeersOf } from '../core/member/peers.js';
 import { StackPolicies } from './stack-policies.js';
 
 @Controller('1.0')
 export class StackPoliciesController {
-  constructor(
-    @Inject(StackPolicies) private readonly policies: StackPolicies,
-    @PeersOf private readonly peers: Peers,
-  ) {}
+  constructor(@Inject(StackPolicies) private readonly policies: StackPolicies) {}
 
   @Patch('x-stacks/:name')
   async patch(@CallerOf caller: Caller, @PathName('name') name: string, @Json(StackPatchSchema) patch: StackPatch): Promise<Reply> {
-    this.peers.gate.require('stackPolicy', 'set the keys of a stack');
     await this.policies.patch(caller, name, patch);
     return sync();
   }

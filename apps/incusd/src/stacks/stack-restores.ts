@@ -10,7 +10,6 @@ import type { Tx } from '@incus/db/store/store.types.js';
 import { keepRenamedService } from '@incus/db/repositories/stacks/renamed-services.repository.js';
 import { because } from '@incus/base/refusal.js';
 import { setWaitingForwards, type WaitingForward, waitingForwardsOf } from '@incus/db/repositories/stacks/stack-forwards.repository.js';
-import { storesPolicy } from '@incus/db/repositories/stacks/stack-policy.repository.js';
 import { BackupCatalog, type FoundBackup } from '../protection/backups/core/backup-catalog.js';
 import { StoreOf } from '../core/store.port.js';
 import { BackupRestores } from '../protection/backups/restoring/backup-restores.js';
@@ -164,7 +163,6 @@ export class StackRestores {
 
 /** They are made with the rights of the caller. Those that the stack has kept itself are newer. */
 function keepForwards(tx: Tx, stackId: number, saved: readonly WaitingForward[]): void {
-  if (!storesPolicy(tx)) return;
   const kept = waitingForwardsOf(tx, stackId);
   setWaitingForwards(tx, stackId, [...kept, ...saved.filter((one) => !kept.some((other) => isSamePart(one, other)))]);
 }

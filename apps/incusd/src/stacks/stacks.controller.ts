@@ -7,7 +7,6 @@ import { type Caller, link } from '../core/access/caller.js';
 import { listReply } from '../core/http/list.js';
 import { accepted, type Reply, sync } from '../core/http/reply.js';
 import { CallerOf, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../core/http/request.js';
-import { type Peers, PeersOf } from '../core/member/peers.js';
 import { StackActions } from './stack-actions.js';
 import { StacksService } from './stacks.service.js';
 import { StackSources } from './stack-sources.js';
@@ -22,7 +21,6 @@ export class StacksController {
     @Inject(StackSources) private readonly sources: StackSources,
     @Inject(StackRestores) private readonly restores: StackRestores,
     @Inject(StackDown) private readonly downs: StackDown,
-    @PeersOf private readonly peers: Peers,
   ) {}
 
   @Get('x-stacks')
@@ -32,7 +30,6 @@ export class StacksController {
 
   @Post('x-stacks')
   async restore(@CallerOf caller: Caller, @Json(StacksPostSchema) post: StacksPost): Promise<Reply> {
-    this.peers.gate.require('stackBackups', 'restore a stack');
     return accepted(await this.restores.begin(caller, post));
   }
 

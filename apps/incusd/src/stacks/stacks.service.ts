@@ -63,11 +63,6 @@ export class StacksService {
 
   /** A stack keeps its layout as long as it has instances. */
   layout(caller: Caller, name: string): Promise<StackLayout> {
-    const hasProcessKeys = this.peers.gate.has('serviceProcesses');
-    const hasData = this.peers.gate.has('stackData');
-    const hasRoutes = this.peers.gate.has('ingress');
-    const hasRouteOptions = this.peers.gate.has('routeOptions');
-    const hasPolicy = this.peers.gate.has('stackPolicy');
     return this.store.read((view) => {
       const services = servicesOf(view, caller.project, STACK_SET_PREFIX + name, {}).filter(({ object }) =>
         mayRequest(view, caller, 'GET', object),
@@ -80,18 +75,18 @@ export class StacksService {
       // An apply would remove the keys that an earlier client has written, and restart the services for that.
       const { written } = findStack(view, caller.project, STACK_SET_PREFIX + name) ?? {};
       const hasWrittenPlace = services.some(({ instance }) => hasAppliedLabel(instance.config, name, written));
-      const layout = {
+      return {
         own_networks: reason === '',
         reason,
         exists: objects.some((one) => mayRequest(view, caller, 'GET', one)),
-        ...(hasPolicy && reason === '' && !hasWrittenPlace && { places_services: true }),
-        ...(hasProcessKeys ? { earlier_services: earlier } : {}),
-        ...(hasRoutes ? { routes: chosenRoutesOf(view, caller, STACK_SET_PREFIX + name, services) } : {}),
-        ...(hasRouteOptions && { route_options: true, ...proxyPortsOf(view) }),
+        ...(reason === '' && !hasWrittenPlace && { places_services: true }),
+        earlier_services: earlier,
+        routes: chosenRoutesOf(view, caller, STACK_SET_PREFIX + name, services),
+        route_options: true,
+        ...proxyPortsOf(view),
+        data: stackDataOf(view, caller, STACK_SET_PREFIX + name, services),
+        shared_network: reason === '' ? undefined : sharedNetworkOf(view, caller, services),
       };
-      if (!hasData) return layout;
-      const data = stackDataOf(view, caller, STACK_SET_PREFIX + name, services);
-      return { ...layout, data, shared_network: layout.own_networks ? undefined : sharedNetworkOf(view, caller, services) };
     });
   }
 

@@ -1,7 +1,9 @@
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import Database from 'better-sqlite3';
-import { Connection } from '../sqlite/connection.js';
+import { migrations, OLDEST_SERVED_SCHEMA } from '../migrations/all.js';
+import { migrate, schemaVersion } from '../migrations/migrate.js';
+import { Connection, databaseInMemory } from '../sqlite/connection.js';
 import type { View } from '../store/store.types.js';
 import { viewOf } from '../store/views.js';
 
@@ -70,6 +72,27 @@ export function readReplicaFile<T>(path: string, read: (view: View) => T): T {
     return connection.raw.transaction(() => read(viewOf(connection, 0)))();
   } finally {
     connection.close();
+  }
+}
+
+/** As {@link readReplicaFile}, for queries that need a served schema. An older replica is migrated in memory, and its file stays as it is. */
+export function readMigratedReplica<T>(path: string, nowMs: number, read: (view: View) => T): T {
+  if (readReplicaFile(path, schemaVersion) >= OLDEST_SERVED_SCHEMA) return readReplicaFile(path, read);
+  const copy = new Connection(databaseInMemory(bytesOf(path)));
+  try {
+    migrate(copy, migrations, nowMs);
+    return read(viewOf(copy, 0));
+  } finally {
+    copy.close();
+  }
+}
+
+function bytesOf(path: string): Buffer {
+  const database = openReadOnly(path);
+  try {
+    return database.serialize();
+  } finally {
+    database.close();
   }
 }
 

@@ -58,4 +58,4 @@ export const migrations: readonly Migration[] = [
 ];
 
 /** The oldest schema on which this program serves. Every query works on it, or is behind the daemon's version gate. */
-export const OLDEST_SERVED_SCHEMA = 18;
+export const OLDEST_SERVED_SCHEMA = 26;

@@ -7,6 +7,16 @@ export interface RunResult {
   readonly changes: number;
 }
 
+/** The bytes of the file header that say WAL, which a database in memory cannot have. */
+const JOURNAL_FORMAT = [18, 20] as const;
+
+/** @param serialized The bytes of a database, which are changed. */
+export function databaseInMemory(serialized: Buffer): Database.Database {
+  const raw = new Database(serialized.fill(1, ...JOURNAL_FORMAT));
+  raw.pragma('foreign_keys = ON');
+  return raw;
+}
+
 /** One SQLite connection with prepared-statement reuse. Synchronous: SQLite in this process has no other way to be. */
 export class Connection {
   private readonly statements: StatementCache;

@@ -1,7 +1,7 @@
-import Database from 'better-sqlite3';
+import type Database from 'better-sqlite3';
 import { DataSource } from 'typeorm';
 import { entities } from '../entities/all.js';
-import { Connection } from '../sqlite/connection.js';
+import { Connection, databaseInMemory } from '../sqlite/connection.js';
 import { highestKey } from './id-allocator.js';
 import type { Store } from './store.js';
 import type { Revision, Tx, View } from './store.types.js';
@@ -9,9 +9,6 @@ import { txOf, viewOf } from './views.js';
 
 /** What a service needs of the store, if it can also work on a {@link Rehearsal}. */
 export type Tables = Pick<Store, 'read' | 'readNow' | 'transaction' | 'revision'>;
-
-/** The bytes of the file header that say WAL, which a database in memory cannot have. */
-const JOURNAL_FORMAT = [18, 20] as const;
 
 /** A copy of the database in memory, for trying changes with all their checks. Nobody else sees it. Its transactions must not overlap. */
 export class Rehearsal implements Tables {
@@ -24,8 +21,7 @@ export class Rehearsal implements Tables {
   ) {}
 
   static async of(store: Pick<Store, 'serialize'>): Promise<Rehearsal> {
-    const raw = new Database(store.serialize().fill(1, ...JOURNAL_FORMAT));
-    raw.pragma('foreign_keys = ON');
+    const raw = databaseInMemory(store.serialize());
     // TypeORM calls its driver with `new`.
     const driver = function opened(): Database.Database {
       return raw;

@@ -15,9 +15,6 @@ import {
 } from './stored-objects.js';
 import { refuseWitness } from '../repositories/cluster/witnesses.js';
 import { HOST_DATA_KEY } from '../repositories/stacks/stack-member.repository.js';
-import { storesPolicy } from '../repositories/stacks/stack-policy.repository.js';
-import { hasTable } from '../repositories/core/has-table.js';
-import { hasBucketTables } from '../repositories/storage/storage-bucket-rows.js';
 
 /** What lies on a member, and what its database has that this needs. */
 export interface MemberContent {
@@ -30,7 +27,7 @@ export interface MemberContent {
 const OWN_IMAGES = 'id IN (SELECT image_id FROM images_nodes WHERE node_id = ?)';
 
 /** SQL that selects what belongs to one member alone. @param sharedPools IDs of the pools that all members see. */
-function ownedBy(sharedPools: readonly number[], hasBuckets: boolean): Record<'pools' | 'instances' | 'volumes' | 'projects', string> {
+function ownedBy(sharedPools: readonly number[]): Record<'pools' | 'instances' | 'volumes' | 'projects', string> {
   const shared = `(${sharedPools.join(', ')})`;
   // A different member may have started these instances by now.
   const onSharedPool = `SELECT 1 FROM storage_volumes v WHERE v.project_id = instances.project_id AND v.name = instances.name
@@ -44,14 +41,14 @@ function ownedBy(sharedPools: readonly number[], hasBuckets: boolean): Record<'p
     // The default project, and those in which the member has something.
     projects: `SELECT id FROM projects WHERE name = 'default' UNION SELECT project_id FROM instances WHERE ${instances}
       UNION SELECT project_id FROM storage_volumes WHERE ${volumes} UNION SELECT project_id FROM images WHERE ${OWN_IMAGES}
-      ${hasBuckets ? 'UNION SELECT project_id FROM storage_buckets WHERE node_id = ?' : ''}`,
+      UNION SELECT project_id FROM storage_buckets WHERE node_id = ?`,
   };
 }
 
 const reader =
   (view: View, nodeId: number) =>
   (table: ObjectTable, sql: string): StoredObject[] =>
-    hasTable(view, table) ? readObjects(view, table, nodeId, { sql, params: Array.from(sql.matchAll(/\?/g), () => nodeId) }) : [];
+    readObjects(view, table, nodeId, { sql, params: Array.from(sql.matchAll(/\?/g), () => nodeId) });
 
 /** Of a server in no cluster, for the one that it joins: that has the surroundings. Nobody else has what lies on its shared pools. */
 export function readServerContent(view: View, nodeId: number): Pick<MemberContent, 'own'> {
@@ -64,7 +61,7 @@ export function readServerContent(view: View, nodeId: number): Pick<MemberConten
       ...(['storage_volumes', 'storage_buckets', 'instances', 'networks_forwards', 'networks_load_balancers'] as const).flatMap((table) =>
         read(table, '1'),
       ),
-      ...(storesPolicy(view) ? read('applied_sets', 'project_id IN (SELECT project_id FROM instances)').map(withoutHistory) : []),
+      ...read('applied_sets', 'project_id IN (SELECT project_id FROM instances)').map(withoutHistory),
     ],
   };
 }
@@ -86,7 +83,6 @@ export function readMemberContent(view: View, nodeId: number, isShared: (pool: S
     listStoragePools(view, nodeId)
       .filter(isShared)
       .map(({ id }) => id),
-    hasBucketTables(view),
   );
   const read = reader(view, nodeId);
   const inOwnProject = `project_id IN (${owned.projects})`;

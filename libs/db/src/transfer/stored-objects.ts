@@ -1,6 +1,5 @@
 import { Fault } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
-import { hasTable } from '../repositories/core/has-table.js';
 import type { SqlValue } from '../sqlite/connection.js';
 import type { Tx, View } from '../store/store.js';
 
@@ -145,9 +144,7 @@ function readObject(view: View, part: Part, row: Row, nodeId: number): StoredObj
       names[column] = JSON.parse(found.names) as string[];
     } else columns[column] = value;
   }
-  // A cluster that is being upgraded does not have this table yet.
-  const stored = (part.parts ?? []).filter(({ table }) => table !== 'mesh_ports' || hasTable(view, table));
-  const parts = stored.flatMap((below) =>
+  const parts = (part.parts ?? []).flatMap((below) =>
     view
       .all<Row>(`SELECT * FROM ${below.table} WHERE ${below.owner} = ? ORDER BY rowid`, row['id'] ?? null)
       .flatMap((one) => readObject(view, below, one, nodeId)),

@@ -28,8 +28,6 @@ export type NetworkName = Pick<NetworkSpec, 'id' | 'name'> & Partial<Pick<Networ
 export interface OverlaySpec {
   /** Undefined for an isolated network. */
   readonly uplink: OvnUplink | undefined;
-  /** Whether instances of other projects get DHCP options of their own, which members of release 0.2.0 would remove. */
-  readonly hasProjectDomains?: boolean;
   /** All ACLs of its project. */
   readonly acls: readonly OvnAcl[];
   readonly loadBalancers: readonly OvnLoadBalancer[];

@@ -42,7 +42,7 @@ import { DiskVolumes, volumeDisks } from '@incus/db/repositories/admission/disk-
 import { volumeNameOf } from '@incus/api/devices/disk-source.js';
 import { isKeptReady } from '@incus/api/instances/lifetime.js';
 import { portObstacles } from '../../instances/placement/taken-ports.js';
-import { groupOf, idsOf, moveGroupOf } from '../../projects/stacks/workload-groups.js';
+import { groupOf, idsOf } from '../../projects/stacks/workload-groups.js';
 import { SlicedRead } from '../../core/sliced-read.js';
 
 /** Instances as the planners of evacuation, restore and healing look at them. */
@@ -128,7 +128,7 @@ export class MovableInstances {
 
   private describe(view: View, record: InstanceRecord, isRunning: boolean): MovableInstance {
     const { expandedConfig: config } = record;
-    const group = idsOf(moveGroupOf(view, record));
+    const group = idsOf(groupOf(view, record));
     const { devices, limits: ofReplicas } = withReplicas(view, record, group);
     const limits = { ...ofReplicas, ...limitsOfLocalVolumes(view, record) };
     return {

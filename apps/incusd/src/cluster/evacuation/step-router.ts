@@ -30,7 +30,6 @@ export class StepRouter {
 
   /** @throws Fault */
   async carryOut(caller: Caller | undefined, id: number, step: EvacuationStep, signal: AbortSignal): Promise<void> {
-    if (step.kind === 'move' && step.group !== undefined) this.peers.gate.require('groupMoves', 'move several instances as one');
     const instance = await this.store.read((view) => findInstanceById(view, id));
     if (instance === undefined) throw notFound('Instance not found', coded('no-instance'));
     if (instance.nodeId === this.thisMember.id) return this.steps.carryOut(caller, id, step, signal);

@@ -110,11 +110,10 @@ export class ClusterAdmission {
     return [...problemsOf(view, application, fingerprint, clock.nowMs()), ...own];
   }
 
-  private checkApplicant(view: View, { secret, name, isWitness }: Application, fingerprint: string, nowMs: number): void {
+  private checkApplicant(view: View, { secret, name }: Application, fingerprint: string, nowMs: number): void {
     if (!this.thisMember.isClustered) throw invalid('This server is not clustered', coded('not-clustered'));
     if (secret === '') checkJoinToken(findJoinTokenOf(view, fingerprint), name, nowMs);
     else requireJoinToken(view, { secret, name }, nowMs);
-    if (isWitness) this.peers.gate.require('witness', 'add a witness');
   }
 
   private membersOf(view: View): Examination['members'] {

@@ -3,7 +3,6 @@ import type { Cluster, ClusterPut } from '@incus/api/cluster/cluster.js';
 import { invalid } from '@incus/base/fault.js';
 import type { EtcdAccess } from '@incus/cluster/etcd/etcd-folder.js';
 import { clock } from '../../core/clock.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { etcdAccessFor } from '../log/etcd-request.js';
 import { LogSwitch } from '../log/log-switch.js';
@@ -13,7 +12,6 @@ import { LogSwitch } from '../log/log-switch.js';
 export class EngineChoice {
   constructor(
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @PeersOf private readonly peers: Peers,
     @Inject(LogSwitch) private readonly logs: LogSwitch,
   ) {}
 
@@ -28,7 +26,6 @@ export class EngineChoice {
     if (this.thisMember.isClustered) throw invalid('This server is already clustered. The engine of a cluster cannot be changed');
     if (cluster_address !== '' || cluster_token !== '')
       throw invalid('A joining server cannot choose etcd: it gets the settings of the cluster log from the cluster. Leave out x_etcd');
-    this.peers.gate.require('etcdLog', 'keep the cluster log in etcd');
     return etcdAccessFor(etcd, clock.nowMs());
   }
 }

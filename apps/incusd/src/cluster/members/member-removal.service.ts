@@ -62,7 +62,6 @@ export class MemberRemoval {
    */
   async remove(caller: Caller, name: string, force: boolean, successor = ''): Promise<string[]> {
     this.members.requireClustered();
-    if (successor !== '') this.peers.gate.require('successors', 'name a successor');
     const node = await this.store.read((view) => {
       const found = getNode(view, name);
       const uses = isNodeInUse(view, found.id);
@@ -128,9 +127,8 @@ export class MemberRemoval {
     }
   }
 
-  /** A member of release 0.4.0 cannot be told to delete the instances that it keeps ready. */
   private async dropReady(node: NodeRecord): Promise<void> {
-    if (this.peers.gate.answers(node, 'dropReady')) await this.peers.call(node, 'dropReady', undefined, { timeoutMs: 2 * READY_GONE_MS });
+    await this.peers.call(node, 'dropReady', undefined, { timeoutMs: 2 * READY_GONE_MS });
     if ((await this.store.read(countInstancesByMember)).get(node.id))
       throw invalid(`Cluster member ${quote(node.name)} cannot be removed: it still has instances. Evacuate it first`);
   }

@@ -36,7 +36,6 @@ export class ClusterShutdownService {
   /** Requests that arrive together, as from the UPS client of each host, share one shutdown. @throws Fault before anything has stopped */
   async run(caller: Caller, powerOff: boolean): Promise<MemberShutdown[]> {
     this.members.requireClustered();
-    this.peers.gate.require('clusterShutdown', 'shut the cluster down');
     const members = [this.thisMember, ...this.peers.others()];
     const asked = members.map(({ id }) => id).filter((id) => this.canTakePart(id));
     await this.store.transaction(async (tx) => {

@@ -7,7 +7,6 @@ import type { Store } from '@incus/db/store/store.js';
 import { bootId } from '@incus/drivers/host/kernel/boot.js';
 import { Log } from '../../core/log.js';
 import { Loop } from '../../core/loop.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { StoreOf } from '../../core/store.port.js';
 import { RebootReadiness } from './reboot-readiness.js';
@@ -41,7 +40,6 @@ export class OwnReboot {
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @PeersOf private readonly peers: Peers,
     @Inject(RebootSteps) private readonly steps: RebootSteps,
     @Inject(RebootReadiness) private readonly readiness: RebootReadiness,
     @Log private readonly log: Log,
@@ -64,7 +62,7 @@ export class OwnReboot {
   }
 
   private rows(): RebootRecord[] {
-    return this.peers.gate.has('clusterReboots') ? this.store.readNow(listReboots) : [];
+    return this.store.readNow(listReboots);
   }
 
   private async advance(): Promise<void> {

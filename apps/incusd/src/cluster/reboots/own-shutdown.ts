@@ -98,7 +98,7 @@ export class OwnShutdown {
   }
 
   private ownRow(view: View): ShutdownMember | undefined {
-    if (!this.thisMember.isClustered || !this.peers.gate.has('clusterShutdown')) return undefined;
+    if (!this.thisMember.isClustered) return undefined;
     return listShutdownMembers(view).find(({ nodeId }) => nodeId === this.thisMember.id);
   }
 

@@ -33,13 +33,13 @@ export class RebootsService {
   ) {}
 
   async list(): Promise<MemberReboot[]> {
-    const rows = this.peers.gate.has('clusterReboots') ? await this.store.read(listReboots) : [];
+    const rows = await this.store.read(listReboots);
     return rows.map(({ member, status, message }) => ({ member, status, message }));
   }
 
   /** @param names Empty: all members. */
   async begin(names: readonly string[]): Promise<void> {
-    this.requireAvailable();
+    this.members.requireClustered();
     const twice = names.find((name, at) => names.indexOf(name) !== at);
     if (twice !== undefined) throw invalid(`Member ${quote(twice)} is named twice`);
     const order = names.length > 0 ? names : [...this.peers.others().map(({ name }) => name), this.thisMember.name];
@@ -56,16 +56,11 @@ export class RebootsService {
 
   /** A member that has begun finishes its own reboot. */
   async cancel(): Promise<void> {
-    this.requireAvailable();
+    this.members.requireClustered();
     await this.store.transaction(async (tx) => {
       if (!isUnderway(listReboots(tx))) throw invalid('No rolling reboot is running');
       cancelPendingReboots(tx);
     });
-  }
-
-  private requireAvailable(): void {
-    this.members.requireClustered();
-    this.peers.gate.require('clusterReboots', 'reboot members');
   }
 
   /** The restore after the reboot would end somebody else's maintenance. */

@@ -1,7 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, messageOf } from '@incus/base/fault.js';
 import type { AnnouncedEvent, Store, Tx } from '@incus/db/store/store.js';
-import { type Peers, PeersOf } from '../member/peers.js';
 import { StoreOf } from '../store.port.js';
 import { ChangeRunner, isUnknownOutcome } from './change-runner.js';
 import type { JournalRecord } from './records.js';
@@ -31,7 +30,6 @@ function unfinished(cause: unknown): never {
 export class ClusterCreations {
   constructor(
     @StoreOf private readonly store: Store,
-    @PeersOf private readonly peers: Peers,
     @Inject(ChangeRunner) private readonly changes: ChangeRunner,
   ) {}
 
@@ -43,7 +41,7 @@ export class ClusterCreations {
     event: AnnouncedEvent,
   ): Promise<void> {
     const create = async (): Promise<void> => this.finish(objects, await insert(), event);
-    if (record === undefined || !this.peers.gate.has('wholeChanges')) return create();
+    if (record === undefined) return create();
     // A definite failure has undone everything, or has found the rows of a different request.
     return this.changes.run([{ records: [record], apply: create }]);
   }

@@ -12,11 +12,7 @@ export interface OtherClocks {
 }
 
 export function clocksOf(peers: Peers): OtherClocks {
-  // Release 0.2.0 tells its time only in its health facts.
-  const ask = async (node: NodeRecord): Promise<number> =>
-    peers.gate.answers(node, 'clock')
-      ? peers.call(node, 'clock', undefined, PATIENCE)
-      : (await peers.call(node, 'health', undefined, PATIENCE)).clock.sentMs;
+  const ask = (node: NodeRecord): Promise<number> => peers.call(node, 'clock', undefined, PATIENCE);
   return {
     count: () => peers.others().length,
     read: async () =>

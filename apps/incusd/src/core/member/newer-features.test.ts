@@ -5,7 +5,6 @@ import { expect, test } from '@jest/globals';
 import { RELEASE, releaseOfSchema } from '@incus/api/server/release.js';
 import { migrations, OLDEST_SERVED_SCHEMA } from '@incus/db/migrations/all.js';
 import { FORWARDED } from '../access/forwarded.js';
-import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { configurationMetadata } from '../../daemon/metadata/config-metadata.js';
 import { type CallName, INTERNAL_CALLS, INTERNAL_SOCKETS } from './internal-calls.js';
 import { type Configured, NEWER_CALLS, NEWER_FEATURES, NEWER_SETTINGS } from './newer-features.js';
@@ -26,7 +25,7 @@ function releaseOf(commit: string, schema: number): Release {
   return { ...(JSON.parse(readFileSync(path, 'utf8')) as Release), schema };
 }
 
-const RELEASES = [releaseOf('4a6279e4', 18), releaseOf('fba47ad2', 23), releaseOf('a6092055', 24), releaseOf('6538bcf6', 25)];
+const RELEASES = [releaseOf('9d86195f8', 26)];
 
 /** For a new key of a different kind of object, first make its service call `requireSettings`. */
 const ASK_THE_GATE = /^(server|cluster_group|project|instance|kernel|network_.*|storage_.*|devices\/.*)$/;
@@ -50,23 +49,11 @@ const isGated = (released: Release, entity: string, key: string): boolean =>
   ASK_THE_GATE.test(entity) &&
   NEWER_SETTINGS.some(([uses, schema]) => schema > released.schema && uses(objectWith(entity, key)).length > 0);
 
-const isOfRemoteDriver = (entity: string): boolean => STORAGE_DRIVERS.get(entity.replace(/^storage_(volume_)?/, ''))?.remote === true;
-
-const isBucketBackupKey = (entity: string, key: string): boolean => entity.startsWith('storage_bucket_') && key.startsWith('backups.');
-
 const isReleased = (released: Release, entity: string, key: string): boolean =>
   [released.documented, released.undocumented].some((keys) => keys[entity]?.includes(key.replace(/^user\..*/, 'user.*')));
 
 test.each(RELEASES)('every configuration key is either known to the release with schema $schema or gated', (released) => {
-  // These are gated as the features `ovnNicBus`, `storageBuckets`, `bucketBackups`, `sharedStorage`, `meshNetworks` and `routeOptions`.
-  const keys = keysOfThisRelease().filter(
-    ([entity, key]) =>
-      !isBucketBackupKey(entity, key) &&
-      entity !== 'network_mesh' &&
-      (entity !== 'server' || key !== 'ingress.routes') &&
-      (released.schema >= NEWER_FEATURES.sharedStorage ||
-        ((entity !== 'devices/nic_ovn' || key !== 'io.bus') && !entity.startsWith('storage_bucket_') && !isOfRemoteDriver(entity))),
-  );
+  const keys = keysOfThisRelease();
   expect(keys).toContainEqual(['devices/disk', 'wwn']);
   expect(keys.filter(([entity, key]) => isReleased(released, entity, key) === isGated(released, entity, key))).toEqual([]);
 });
@@ -76,23 +63,13 @@ test.each(RELEASES)(
   (released) => {
     const ungated = Object.entries(INTERNAL_CALLS).filter(([name]) => (NEWER_CALLS[name as CallName] ?? 0) <= released.schema);
     expect(ungated.map(([, { method, path }]) => `${method} ${path}`).sort()).toEqual(released.calls);
-    // Only an instance with a gated key, or a gated move, has replicas. A move asks the gate before it sends a container's memory.
-    const gated = [INTERNAL_SOCKETS.replicas, INTERNAL_SOCKETS.memory];
-    expect(new Set(Object.values(INTERNAL_SOCKETS))).toEqual(new Set([...released.sockets, ...gated]));
+    expect(new Set(Object.values(INTERNAL_SOCKETS))).toEqual(new Set(released.sockets));
   },
 );
 
-test.each(RELEASES)(
-  'the release with schema $schema knows every forwarded header, except those that only a gated key needs',
-  (released) => {
-    const forScriptlets: readonly string[] = [FORWARDED.certificate, FORWARDED.claims];
-    expect(
-      Object.values(FORWARDED)
-        .filter((header) => released.forwardedHeaders.includes(header) || !forScriptlets.includes(header))
-        .sort(),
-    ).toEqual(released.forwardedHeaders);
-  },
-);
+test.each(RELEASES)('the release with schema $schema knows every forwarded header', (released) => {
+  expect(Object.values(FORWARDED).sort()).toEqual(released.forwardedHeaders);
+});
 
 test('this release has a schema step of its own, and each earlier release that serves beside it is compared above', () => {
   const served = migrations.map(({ version }) => version).filter((schema) => schema >= OLDEST_SERVED_SCHEMA);
@@ -101,7 +78,7 @@ test('this release has a schema step of its own, and each earlier release that s
   expect(releaseOfSchema(migrations.length)).toBe(RELEASE);
 });
 
-test('nothing is gated by a schema step that does not exist', () => {
-  const needed = [...NEWER_SETTINGS.map(([, schema]) => schema), ...Object.values(NEWER_FEATURES), ...Object.values(NEWER_CALLS)];
-  expect(needed.filter((schema) => schema > migrations.length)).toEqual([]);
+test('every gate waits for a schema step that exists, and that a served member can lack', () => {
+  const needed = [...NEWER_SETTINGS.map(([, schema]) => schema), ...Object.values<number>(NEWER_FEATURES), ...Object.values(NEWER_CALLS)];
+  expect(needed.filter((schema) => schema <= OLDEST_SERVED_SCHEMA || schema > migrations.length)).toEqual([]);
 });

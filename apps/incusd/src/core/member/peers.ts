@@ -18,6 +18,7 @@ import type { MemberClient, MemberRequest } from './member-client.js';
 import type { MemberRouter } from './member-router.js';
 import type { ThisMember } from './this-member.js';
 import { isLeaving, isPaused, type Presence } from './presence.js';
+import { NEWER } from './newer-features.js';
 import { VersionGate } from './version-gate.js';
 import { unanswered } from './unanswered.js';
 import { tryPort } from './open-port.js';
@@ -48,6 +49,7 @@ const HOST_UP_MS = 3_500;
 /** The other members of the cluster, as this one talks to them. Alone there are none. */
 export class Peers {
   readonly gate = new VersionGate(
+    NEWER,
     () => this.store.schemaVersion,
     () => this.others(),
   );
@@ -298,7 +300,7 @@ export class Peers {
     try {
       return await this.ask<OperationRecord>(node, { method: 'GET', path: `/1.0/operations/${id}` }, caller);
     } catch (error) {
-      if (!(error instanceof Fault) || error.kind !== 'not-found' || !this.gate.hasOn(node, 'operationHistory')) throw error;
+      if (!(error instanceof Fault) || error.kind !== 'not-found') throw error;
       return this.ask<OperationRecord>(node, { method: 'GET', path: `/1.0/x-operations/${id}` }, caller);
     }
   }

@@ -4,28 +4,29 @@ import { quote } from '@incus/api/values/go-text.js';
 import { releaseOfSchema } from '@incus/api/server/release.js';
 import type { NodeRecord } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { CallName } from './internal-calls.js';
-import { NEWER_CALLS, NEWER_FEATURES, NEWER_SETTINGS, type NewerFeature } from './newer-features.js';
+import type { NewerFeature, NewerLists } from './newer-features.js';
 
 type Declared = Pick<NodeRecord, 'name' | 'schema'>;
 
 /** Keeps what a release has added unused until the cluster's version has reached that release. Until then a member can go back. */
-export class VersionGate {
+export class VersionGate<Feature extends string = NewerFeature> {
   /**
    * @param applied The cluster's version: the schema version of its database.
    * @param others The other members, with the schema versions that they have declared.
    */
   constructor(
+    private readonly newer: NewerLists<Feature>,
     private readonly applied: () => number,
     private readonly others: () => readonly Declared[],
   ) {}
 
-  has(feature: NewerFeature): boolean {
-    return this.applied() >= NEWER_FEATURES[feature];
+  has(feature: Feature): boolean {
+    return this.applied() >= this.newer.features[feature];
   }
 
   /** @param action Follows "Cannot", such as `add a witness`. @throws Fault `invalid` that names the members to upgrade */
-  require(feature: NewerFeature, action: string): void {
-    this.requireSchema(NEWER_FEATURES[feature], action);
+  require(feature: Feature, action: string): void {
+    this.requireSchema(this.newer.features[feature], action);
   }
 
   /**
@@ -39,7 +40,7 @@ export class VersionGate {
     devices: { readonly before: DevicesMap; readonly after: DevicesMap; readonly type?: string | undefined } = { before: {}, after: {} },
   ): void {
     const applied = this.applied();
-    for (const [uses, schema] of NEWER_SETTINGS) {
+    for (const [uses, schema] of this.newer.settings) {
       if (applied >= schema) continue;
       const had = uses({ config: before, devices: devices.before, type: devices.type });
       const added = uses({ config: after, devices: devices.after, type: devices.type }).find((name) => !had.includes(name));
@@ -48,19 +49,19 @@ export class VersionGate {
   }
 
   /** For a feature that concerns one member alone: whether its release has it. */
-  hasOn(member: Declared, feature: NewerFeature): boolean {
-    return Math.max(member.schema, this.applied()) >= NEWER_FEATURES[feature];
+  hasOn(member: Declared, feature: Feature): boolean {
+    return Math.max(member.schema, this.applied()) >= this.newer.features[feature];
   }
 
   /** Whether the member's release answers an internal call. */
   answers(member: Declared, call: CallName): boolean {
-    return Math.max(member.schema, this.applied()) >= (NEWER_CALLS[call] ?? 0);
+    return Math.max(member.schema, this.applied()) >= (this.newer.calls[call] ?? 0);
   }
 
   /** @throws Fault `not-found`, which the member itself would answer, but with its name and the remedy */
   requireCall(member: Declared, call: CallName): void {
     if (this.answers(member, call)) return;
-    const needed = releaseOfSchema(NEWER_CALLS[call] ?? 0);
+    const needed = releaseOfSchema(this.newer.calls[call] ?? 0);
     throw new Fault('not-found', `Member ${quote(member.name)} runs version ${releaseOfSchema(member.schema)}. Upgrade it to ${needed}`);
   }
 
@@ -72,8 +73,6 @@ export class VersionGate {
       older.length === 0
         ? 'the upgrade is not finalized. Run "incus cluster upgrade --finalize" first'
         : `${older.length === 1 ? `member ${names} runs` : `members ${names} run`} an older one. Finish the upgrade first`;
-    const release = releaseOfSchema(schema);
-    const needed = release === releaseOfSchema(this.applied()) ? `${release} with schema ${schema}` : release;
-    throw invalid(`Cannot ${action}: it needs version ${needed}, and ${remedy}`);
+    throw invalid(`Cannot ${action}: it needs version ${releaseOfSchema(schema)}, and ${remedy}`);
   }
 }

@@ -4,7 +4,7 @@ import { hasQuorum } from '@incus/cluster/raft/quorum.js';
 import { holdsAllOf, type RecoveryPoint } from '@incus/cluster/raft/recovery-point.js';
 import { isAtLeastAsUpToDate } from '@incus/cluster/raft/types.js';
 import { knowledgeOf, makeOnlyMember, recoveryPointOf } from '@incus/cluster/runtime/log/recover.js';
-import { readReplicaFile } from '@incus/db/export/replica-file.js';
+import { readMigratedReplica, readReplicaFile } from '@incus/db/export/replica-file.js';
 import type { GivenUp, RaftNode } from '@incus/db/local/local-store.js';
 import { storedPeers } from '@incus/db/repositories/cluster/stored-peers.js';
 import { storesSurvivors } from '@incus/db/repositories/cluster/survivors.repository.js';
@@ -75,7 +75,7 @@ function newestOf(point: RecoveryPoint, found: readonly FoundMember[]): FoundMem
   return newest;
 }
 
-/** False until an upgrade from release 0.4.0 is finalized. */
+/** False while the database has the schema of a release before 0.5.0. */
 function canBringAlong(paths: MemberPaths, terminal: Terminal): boolean {
   try {
     return readReplicaFile(paths.database, storesSurvivors);
@@ -87,7 +87,7 @@ function canBringAlong(paths: MemberPaths, terminal: Terminal): boolean {
 
 function printFates(paths: MemberPaths, survivors: readonly RaftNode[], terminal: Terminal): void {
   try {
-    const rows = readReplicaFile(paths.database, (view) => instanceFates(view, new Set(survivors.map(({ id }) => id))));
+    const rows = readMigratedReplica(paths.database, clock.nowMs(), (view) => instanceFates(view, new Set(survivors.map(({ id }) => id))));
     if (rows.length > 0) printTable(FATES_HEADER, rows, terminal);
   } catch (error) {
     terminal.print(`The instances cannot be listed: ${messageOf(error)}`);

@@ -6,7 +6,6 @@ import type { Identity } from '../../core/access/caller.js';
 import { TlsConnections } from '../../core/access/tls-connections.js';
 import type { TrustStore } from '../../core/access/trust.js';
 import { clock } from '../../core/clock.js';
-import type { VersionGate } from '../../core/member/version-gate.js';
 import { hashOf, TIMER_MAX_MS } from '../tokens/token-holders.js';
 import { cookieHeader, LASTING_COOKIE_S, loginCookiesOf } from './login-cookie.js';
 import type { LoginRenewals } from './login-renewals.js';
@@ -27,7 +26,6 @@ export class BrowserLogins {
   constructor(
     private readonly store: Store,
     private readonly trust: TrustStore,
-    private readonly gate: VersionGate,
     private readonly nowMs: () => number,
     private readonly renewals: LoginRenewals,
   ) {
@@ -65,7 +63,7 @@ export class BrowserLogins {
   }
 
   private find(view: View, column: 'uuid' | 'proof_hash', value: string): AuthLoginRecord | undefined {
-    return this.gate.has('browserLogins') ? findAuthLogin(view, new Date(this.nowMs()).toISOString(), column, value) : undefined;
+    return findAuthLogin(view, new Date(this.nowMs()).toISOString(), column, value);
   }
 
   private awaitExpiry(uuid: string, endMs: number): void {

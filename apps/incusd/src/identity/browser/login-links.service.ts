@@ -12,7 +12,6 @@ import {
 } from '@incus/db/repositories/access/auth-logins.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { requireRights } from '../../core/access/commit-rights.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { HttpsListener } from '../../server/https-listener.js';
 import { StoreOf } from '../../core/store.port.js';
 import { INVITATION_LIFETIME_MS } from '../certificates/colleague-clients.js';
@@ -31,14 +30,12 @@ const NEW_LINK = 'Create a new one with "incus auth login-link"';
 export class LoginLinksService {
   constructor(
     @StoreOf private readonly store: Store,
-    @PeersOf private readonly peers: Peers,
     @Inject(HttpsListener) private readonly https: HttpsListener,
     @Inject(AuthLoginsService) private readonly logins: AuthLoginsService,
   ) {}
 
   /** The token is in this answer and nowhere else. */
   async create(visitor: Visitor, { identity, expiry }: AuthLoginLinksPost): Promise<AuthLoginLink> {
-    this.peers.gate.require('browserLogins', 'create a login link');
     const isOwn = identity === '' || identity === ownIdOf(visitor.caller);
     if (!isOwn && !isAdministrator(visitor.caller))
       throw new Fault('forbidden', 'Only an administrator of the server can create a login link for somebody else');
@@ -65,7 +62,7 @@ export class LoginLinksService {
   /** The transaction that creates the login deletes the link, so it works once in the whole cluster. @throws Fault `unauthenticated` */
   async logIn(visitor: Visitor, token: string): Promise<NewLogin> {
     const find = (view: View, now: Date): AuthLoginLinkRecord => {
-      const link = this.peers.gate.has('browserLogins') ? findAuthLoginLink(view, hashOf(token)) : undefined;
+      const link = findAuthLoginLink(view, hashOf(token));
       if (link === undefined) throw loginFailed(`the link was already used, has expired or is invalid. ${NEW_LINK}`);
       auditAs(visitor, link);
       if (link.expiresAt <= now.toISOString()) throw loginFailed(`the link has expired. ${NEW_LINK}`);

@@ -19,7 +19,6 @@ import { globalConfigNow } from '@incus/db/repositories/server/server-config.rep
 import type { Store, Tx } from '@incus/db/store/store.js';
 import { TrustStore } from '../../core/access/trust.js';
 import { lifecycleEvent } from '../../core/events/event-hub.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
 import { hashOf } from '../tokens/token-holders.js';
 import { endOfHolder } from './holder-end.js';
@@ -56,7 +55,6 @@ export class AuthLoginsService {
   constructor(
     @StoreOf private readonly store: Store,
     @TrustStore private readonly trust: TrustStore,
-    @PeersOf private readonly peers: Peers,
     @TrustedClockOf private readonly trustedClock: TrustedClock,
   ) {}
 
@@ -98,7 +96,6 @@ export class AuthLoginsService {
   }
 
   async list({ caller, login }: Visitor): Promise<AuthLogin[]> {
-    if (!this.peers.gate.has('browserLogins')) return [];
     const logins = await this.store.read((view) => listAuthLogins(view, this.now().toISOString()));
     return logins.filter(managedBy(caller)).map((found) => render(found, found.id === login?.id));
   }
@@ -125,9 +122,9 @@ export class AuthLoginsService {
   }
 
   private end({ caller }: Visitor, uuid: string): Promise<AuthLoginRecord> {
-    const [now, hasTables, isManaged] = [this.now().toISOString(), this.peers.gate.has('browserLogins'), managedBy(caller)];
+    const [now, isManaged] = [this.now().toISOString(), managedBy(caller)];
     return this.store.transaction(async (tx) => {
-      const login = hasTables ? findAuthLogin(tx, now, 'uuid', uuid) : undefined;
+      const login = findAuthLogin(tx, now, 'uuid', uuid);
       if (login === undefined || !isManaged(login)) throw notFound(`Login ${quote(uuid)} not found`);
       deleteAuthLogin(tx, login.id);
       tx.emit(lifecycleEvent(caller, { action: 'auth-login-deleted', path: ['x-auth', 'logins', uuid] }));

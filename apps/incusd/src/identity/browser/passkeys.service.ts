@@ -22,7 +22,6 @@ import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../core/access/caller.js';
 import { lifecycleEvent } from '../../core/events/event-hub.js';
 import { ServerCertificate } from '../../core/member/certificate.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
 import { CHALLENGE_LIFETIME_MS, Challenges } from './challenges.js';
 import { currentLogin, idOf, managedBy, ownHolder } from './holders.js';
@@ -50,7 +49,6 @@ export class PasskeysService {
 
   constructor(
     @StoreOf private readonly store: Store,
-    @PeersOf private readonly peers: Peers,
     @ServerCertificate certificate: ServerCertificate,
     @Inject(AuthLoginsService) private readonly logins: AuthLoginsService,
   ) {
@@ -58,11 +56,10 @@ export class PasskeysService {
   }
 
   areOffered({ site }: Visitor): boolean {
-    return hasHostName(site) && this.peers.gate.has('browserLogins');
+    return hasHostName(site);
   }
 
   async list(caller: Caller): Promise<AuthPasskey[]> {
-    if (!this.peers.gate.has('browserLogins')) return [];
     return (await this.store.read(listAuthPasskeys)).filter(managedBy(caller)).map(render);
   }
 
@@ -102,9 +99,9 @@ export class PasskeysService {
 
   /** @throws Fault `not-found` */
   async remove({ caller, audit }: Visitor, uuid: string): Promise<void> {
-    const [hasTables, isManaged] = [this.peers.gate.has('browserLogins'), managedBy(caller)];
+    const isManaged = managedBy(caller);
     const id = await this.store.transaction(async (tx) => {
-      const passkey = hasTables ? findAuthPasskey(tx, 'uuid', uuid) : undefined;
+      const passkey = findAuthPasskey(tx, 'uuid', uuid);
       if (passkey === undefined || !isManaged(passkey)) throw notFound(`Passkey ${quote(uuid)} not found`);
       deleteAuthPasskey(tx, passkey.id);
       tx.emit(lifecycleEvent(caller, { action: 'auth-passkey-deleted', path: ['x-auth', 'passkeys', uuid] }));
@@ -121,7 +118,6 @@ export class PasskeysService {
 
   /** @throws Fault `unauthenticated`, `invalid` */
   async logIn(visitor: Visitor, answer: unknown): Promise<NewLogin> {
-    this.peers.gate.require('browserLogins', 'use passkeys');
     const { credential, challenge } = readAnswer(answer);
     const find = (view: View): AuthPasskeyRecord => {
       const passkey = findAuthPasskey(view, 'credential', credential);
@@ -151,7 +147,6 @@ export class PasskeysService {
 
   /** @throws Fault `invalid` where passkeys do not work */
   private siteOf({ site }: Visitor): URL {
-    this.peers.gate.require('browserLogins', 'use passkeys');
     if (!hasHostName(site)) throw invalid('Passkeys need HTTPS at a host name. Browsers do not allow them at an IP address');
     return site;
   }

@@ -31,7 +31,6 @@ import { OpenFgaAuthorizer } from '../../core/access/openfga/openfga-authorizer.
 import { openFgaSettings } from '../../core/access/openfga/openfga-settings.js';
 import { routeOf } from '../../core/access/route-settings.js';
 import { lifecycleEvent } from '../../core/events/event-hub.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
 import { ColleagueClients } from '../certificates/colleague-clients.js';
 import { checkIdentityName, checkUserName } from '../identity-name.js';
@@ -46,7 +45,6 @@ const MODE = 'authorization.client.oidc';
 export class AuthGroupsService {
   constructor(
     @StoreOf private readonly store: Store,
-    @PeersOf private readonly peers: Peers,
     @Inject(ColleagueClients) private readonly clients: ColleagueClients,
   ) {}
 
@@ -95,7 +93,7 @@ export class AuthGroupsService {
           'precondition',
           `Creating the first group would remove your own access. Create it on the server or with a client certificate, or set ${MODE} first`,
         );
-      const content = this.gated(contentOf(tx, post));
+      const content = contentOf(tx, post);
       insertAuthGroup(tx, post.name, content);
       if (isFirst) await writeServerConfig(tx, { [MODE]: 'groups' });
       tx.emit(groupEvent(caller, 'created', post.name));
@@ -108,7 +106,7 @@ export class AuthGroupsService {
   async update(caller: Caller, name: string, change: (current: AuthGroup) => AuthGroupPut): Promise<void> {
     const { warnings, tokenIds } = await this.store.transaction(async (tx) => {
       const group = getAuthGroup(tx, name);
-      const content = this.gated(contentOf(tx, change(render(group)), group));
+      const content = contentOf(tx, change(render(group)), group);
       updateAuthGroup(tx, group.id, content);
       forgetUsersWithoutGroup(tx, usersOf(group));
       tx.emit(groupEvent(caller, 'updated', name));
@@ -135,11 +133,6 @@ export class AuthGroupsService {
       return this.clients.removeDeparted(tx, caller);
     });
     this.clients.forgetTokens(tokenIds);
-  }
-
-  private gated(content: AuthGroupContent): AuthGroupContent {
-    if (usersOf(content).length > 0) this.peers.gate.require('browserLogins', 'add a member user/NAME to a group');
-    return content;
   }
 }
 

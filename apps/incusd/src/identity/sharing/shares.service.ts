@@ -12,7 +12,6 @@ import {
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT } from '../../core/access/caller.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { StoreOf } from '../../core/store.port.js';
 import { isOperatorOf } from '../../projects/project-operators.js';
@@ -28,7 +27,6 @@ import { ShareWorkflow } from './share-workflow.js';
 export class SharesService {
   constructor(
     @StoreOf private readonly store: Store,
-    @PeersOf private readonly peers: Peers,
     @Inject(HttpsListener) private readonly https: HttpsListener,
     @Inject(StackOperations) private readonly runs: StackOperations,
     @Inject(ShareWorkflow) private readonly workflow: ShareWorkflow,
@@ -50,7 +48,6 @@ export class SharesService {
 
   /** @throws Fault `invalid`, `not-found`, `conflict` */
   async plan(post: SharesPost): Promise<SharePlan> {
-    this.peers.gate.require('sharing', 'share a project');
     const { shown } = await this.store.read((view) => planShare(view, post));
     if (this.https.address === undefined)
       throw invalid(

@@ -20,7 +20,6 @@ import { may } from '../../core/access/authorizer.js';
 import type { Caller } from '../../core/access/caller.js';
 import { requireRights } from '../../core/access/commit-rights.js';
 import { clock } from '../../core/clock.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
 import { certificateChecks } from './certificate-checks.js';
 import { type Choice, hostsByCertificate, hostsWithWildcards, presentChoice, routedHosts } from './certificate-choice.js';
@@ -37,7 +36,6 @@ const UPLOADS_MAX = 100;
 export class RouteCertificatesService {
   constructor(
     @StoreOf private readonly store: Store,
-    @PeersOf private readonly peers: Peers,
     @Inject(RouteIndex) private readonly index: RouteIndex,
   ) {}
 
@@ -61,7 +59,6 @@ export class RouteCertificatesService {
 
   /** A second upload of a certificate replaces its chain. */
   async add(caller: Caller, post: RouteCertificatesPost): Promise<RouteCertificate> {
-    this.peers.gate.require('ingress', 'upload a certificate');
     const read = await readCertificateFiles(post, clock.nowMs());
     const upload = { ...read, source: 'upload', caUrl: '', project: caller.project } as const;
     await this.store.transaction(async (tx) => {
@@ -110,7 +107,6 @@ export class RouteCertificatesService {
 
   /** Clients can be given it before the first route exists. */
   async ca(): Promise<RouteCa> {
-    this.peers.gate.require('ingress', 'create the CA of routes');
     return { certificate: (await clusterCa(this.store)).certificate };
   }
 }

@@ -226,7 +226,7 @@ export class ProxyReconciler {
     this.isRunning = false;
     this.announce([]);
     await this.own.remove();
-    if (this.peers.gate.has('ingress')) this.reporter.report({ nodeId: this.thisMember.id, proxy: undefined });
+    this.reporter.report({ nodeId: this.thisMember.id, proxy: undefined });
     this.failure = '';
     this.isRemoved = true;
   }

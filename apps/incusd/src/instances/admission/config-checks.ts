@@ -1,5 +1,4 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { isTrue } from '@incus/api/values/go-text.js';
 import { invalid, messageOf, notImplemented } from '@incus/base/fault.js';
 import type { DeviceContext, NetworkFacts } from '@incus/api/devices/device-context.js';
 import { supportedKinds, unsupportedOptions, validateByType } from '../devices/device-rules.js';
@@ -28,7 +27,6 @@ import { checkStartScriptlet } from './start-scriptlet-check.js';
 import { StoreOf } from '../../core/store.port.js';
 import { requireUsableMemory } from '@incus/api/instances/usable-sizes.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
-import { withCheckAsOwnKeys } from '../oci/health-check-keys.js';
 import type { HostPaths } from '../devices/host-paths.js';
 import { ROUTES_KEY } from '@incus/api/ingress/route-config.js';
 import { ROUTE_HELP, routeKeysError } from '@incus/api/ingress/route-rules.js';
@@ -104,7 +102,6 @@ export class ConfigChecks {
     requireUsableMemory('', parts.config, stored);
     this.store.readNow((view) => requireReplicationKnown(view, stored, parts.config));
     validateDevices(parts.devices, undefined, { ...this.context('', project, paths), existing, stored: held });
-    this.requireOvnBusKnown(project, parts.devices, existing);
     const request = { project, instance: undefined, devices: parts.devices, existing, held, isArriving: false };
     this.store.readNow((view) => validateByType(view, request));
   }
@@ -112,7 +109,6 @@ export class ConfigChecks {
   /** @throws Fault */
   instance(type: InstanceType, given: Layers, project: string, known: Known = {}): void {
     checkConfig(type, given, known);
-    this.requireStatesKnown(type, given, known);
     this.devices(type, given, project, known);
   }
 
@@ -126,7 +122,6 @@ export class ConfigChecks {
   /** Like {@link instance}, but the error begins with "Invalid config" or "Invalid devices", as in Incus for an edit. @throws Fault */
   change(type: InstanceType, given: Layers, project: string, known: Known): void {
     withErrorPrefix('Invalid config', () => checkConfig(type, given, known));
-    this.requireStatesKnown(type, given, known);
     this.store.readNow((view) => requireReplicationKnown(view, known.config, given.own.config));
     withErrorPrefix('Invalid devices', () => this.devices(type, given, project, known));
   }
@@ -136,7 +131,6 @@ export class ConfigChecks {
     if (hasSameDevices === true) return;
     const context = { ...this.context(type, project, known.paths), existing, stored: held, outdated, isArriving };
     validateDevices(given.own.devices, given.expanded.devices, context);
-    this.requireOvnBusKnown(project, given.expanded.devices, existing);
     const request = { project, instance: { name: given.name, type }, devices: given.expanded.devices, existing, held, isArriving };
     this.store.readNow((view) => validateByType(view, request));
   }
@@ -144,11 +138,6 @@ export class ConfigChecks {
   /** Every member has to know the keys and device options that are new in `parts`. @throws Fault `invalid` */
   knownToMembers(parts: Parts & { readonly type?: string }, { config = {}, devices = {} }: Pick<Known, 'config' | 'devices'> = {}): void {
     this.peers.gate.requireSettings(config, parts.config, { before: devices, after: parts.devices, type: parts.type });
-  }
-
-  /** The keys of an OCI image, in a form that every member reads. */
-  readableByMembers(imageKeys: ConfigMap): ConfigMap {
-    return this.peers.gate.has('imageHealthChecks') ? imageKeys : withCheckAsOwnKeys(imageKeys);
   }
 
   /** Keys that other members must know, and the slow checks: long YAML documents, and raw keys that need a program. @throws Fault `invalid` */
@@ -182,20 +171,6 @@ export class ConfigChecks {
       aclsError: (list, network) => this.aclsError(project, list, network?.type),
       isDirectory: (path) => paths?.isDirectory(path) ?? true,
     };
-  }
-
-  /** Release 0.4.0 has these settings only for VMs. */
-  private requireStatesKnown(type: InstanceType, { expanded }: Layers, { config: stored = {} }: Known): void {
-    const changed = changedValues(expanded.config, stored);
-    const isAsked = isTrue(changed['migration.stateful']) || ['live-migrate', 'stateful-stop'].includes(changed['cluster.evacuate'] ?? '');
-    if (type === 'container' && isAsked) this.peers.gate.require('containerStates', 'let a container keep its memory');
-  }
-
-  private requireOvnBusKnown(project: string, devices: DevicesMap, existing: DevicesMap): void {
-    for (const [name, { network, 'io.bus': bus }] of Object.entries(devices)) {
-      if (bus === undefined || !network || (existing[name]?.['io.bus'] === bus && existing[name]['network'] === network)) continue;
-      if (this.network(project, network)?.type === 'ovn') this.peers.gate.require('ovnNicBus', `set io.bus of OVN NIC "${name}"`);
-    }
   }
 
   /** ACLs belong to the project whose networks the instance's project uses. */

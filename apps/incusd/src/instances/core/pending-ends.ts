@@ -1,5 +1,5 @@
 import type { EndFacts } from '@incus/api/instances/instance-end.js';
-import { addEnd, findEnds, findLastEnd, storesEnds } from '@incus/db/repositories/instances/instance-ends.repository.js';
+import { addEnd, findEnds, findLastEnd } from '@incus/db/repositories/instances/instance-ends.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Tx, View } from '@incus/db/store/store.js';
 
@@ -47,7 +47,7 @@ export class PendingEnds {
 
   private unstored(view: View, id: number): readonly PendingEnd[] {
     const pending = this.of(id);
-    const now = pending.length > 0 && storesEnds(view) ? findInstanceById(view, id) : undefined;
+    const now = pending.length > 0 ? findInstanceById(view, id) : undefined;
     if (now === undefined) return [];
     const stored = new Set(findEnds(view, id).ends.map((end) => JSON.stringify(end)));
     const newer = pending.slice(pending.findLastIndex(({ end }) => stored.has(JSON.stringify(end))) + 1);

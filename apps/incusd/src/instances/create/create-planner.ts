@@ -59,7 +59,7 @@ export class CreatePlanner {
       const profileNames = post.profiles ?? image?.profiles ?? ['default'];
       demandReferences(view, caller, project.name, { config: post.config, devices: post.devices, profiles: profileNames });
       const profiles = requestedProfiles(view, profileProject, profileNames);
-      const keys = imageKeys === undefined ? post.config : withImageKeys(post.config, profiles, this.checks.readableByMembers(imageKeys));
+      const keys = imageKeys === undefined ? post.config : withImageKeys(post.config, profiles, imageKeys);
       const own = withImageDefaults({ ...post, config: keys, devices: { ...post.devices, ...disks } }, profiles, image);
       const { config, devices, ephemeral, description } = own;
       const draft: Draft = {

@@ -8,7 +8,6 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import type { DetachedCommands } from '@incus/drivers/instance/detached-commands.js';
 import type { Caller } from '../../core/access/caller.js';
 import { clock } from '../../core/clock.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { InstanceLogs } from '../logs/instance-logs.js';
 import { ExecService } from './exec.service.js';
 
@@ -22,12 +21,10 @@ export class DetachedCommandsService {
   constructor(
     @Inject(ExecService) private readonly exec: ExecService,
     @Inject(InstanceLogs) private readonly logs: InstanceLogs,
-    @PeersOf private readonly peers: Peers,
   ) {}
 
   async start(caller: Caller, instance: InstanceRecord, post: DetachedCommandsPost): Promise<DetachedCommand> {
     const commands = this.commandsOf(instance);
-    this.peers.gate.require('detachedCommands', 'detach a command');
     if (Buffer.byteLength(post.command.join(' ')) > COMMAND_BYTES_MAX)
       throw invalid('A detached command can have at most 64 KiB of arguments. Push a script instead', because('invalid-value', 'command'));
     const request = await this.exec.prepare(instance, post);

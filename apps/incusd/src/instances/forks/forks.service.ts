@@ -7,7 +7,6 @@ import { invalid } from '@incus/base/fault.js';
 import { because } from '@incus/base/refusal.js';
 import { demandInProject } from '../../core/access/authorizer.js';
 import { link } from '../../core/access/caller.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { OperationsService } from '../../core/operations/operations.service.js';
 import { PendingNames } from '../core/pending-names.js';
@@ -22,7 +21,6 @@ const PREFIX_MAX = 54;
 @Injectable()
 export class ForksService {
   constructor(
-    @PeersOf private readonly peers: Peers,
     @Inject(ForkPlanner) private readonly planner: ForkPlanner,
     @Inject(PendingNames) private readonly pending: PendingNames,
     @Inject(ForkWorkflow) private readonly workflow: ForkWorkflow,
@@ -34,7 +32,6 @@ export class ForksService {
     const { caller, parent } = request;
     const { project } = parent;
     demandInProject(caller, 'can_create_instances', project);
-    this.peers.gate.require('forks', 'fork an instance');
     const names = namesOf(request);
     const plans = await this.planner.plan(request, names);
     for (const warning of warningsOf(request)) caller.warn?.(warning);

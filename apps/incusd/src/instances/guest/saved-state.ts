@@ -15,7 +15,6 @@ import { canKeepState, type StateKeeping } from '@incus/drivers/instance/capabil
 import { isPresent } from '@incus/drivers/host/files/if-present.js';
 import { mkdir, rm, writeFile } from '@incus/drivers/host/lanes/files.js';
 import { syncFileSystem } from '@incus/drivers/storage/trees/durable.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
@@ -65,7 +64,6 @@ export class SavedMemory {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
-    @PeersOf private readonly peers: Peers,
     @Inject(StateTransits) private readonly transits: StateTransits,
   ) {}
 
@@ -84,7 +82,6 @@ export class SavedMemory {
   keeper({ type }: Pick<InstanceRecord, 'type'>, feature: string): InstanceDriver & StateKeeping {
     const driver = this.runtime.driver(type);
     if (!canKeepState(driver)) throw notImplemented(feature);
-    if (type === 'container') this.peers.gate.require('containerStates', 'let a container keep its memory');
     return driver;
   }
 

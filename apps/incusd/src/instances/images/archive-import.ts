@@ -16,7 +16,6 @@ import { demand } from '../../core/access/authorizer.js';
 import type { Caller } from '../../core/access/caller.js';
 import { projectObject } from '../../core/access/entitlements.js';
 import { Settings } from '../../core/config/settings.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { stepProgress } from '../../core/operations/step-progress.js';
 import { StoreOf } from '../../core/store.port.js';
@@ -41,7 +40,6 @@ export class ArchiveImport {
   constructor(
     @StoreOf private readonly store: Store,
     @Settings private readonly settings: Settings,
-    @PeersOf private readonly peers: Peers,
     @Inject(ImageFileStore) private readonly files: ImageFileStore,
     @Inject(ImageIntake) private readonly intake: ImageIntake,
   ) {}
@@ -49,7 +47,6 @@ export class ArchiveImport {
   /** The operation gets the fingerprint of the first image, and a note for each. @throws Fault */
   async run(caller: Caller, upload: ArchiveUpload): Promise<void> {
     const { received, headers, claim, operation, signal } = upload;
-    this.peers.gate.require('ociImages', 'import an OCI image');
     if ((await findProgram('umoci')) === undefined) throw new Fault('internal', `OCI images need umoci. ${installAdvice('umoci')}`);
     for (const name of headers.aliases) requireName(imageAliasNameError, name);
     operation.allowCancel(true);

@@ -8,12 +8,10 @@ import { findImageAlias, insertImageAlias } from '@incus/db/repositories/images/
 import { countImageRecords, findImage, insertImage, type NewImage } from '@incus/db/repositories/images/images.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
 import { detectPacking } from '@incus/drivers/image/archive/compression.js';
-import { furtherDisksOf } from '@incus/drivers/image/foreign/further-disks.js';
 import { checkImageDisks } from '@incus/drivers/image/foreign/image-disks.js';
 import { clock } from '../../core/clock.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
 import { announceAlias } from './image-aliases.service.js';
 import { ImageFileStore, type IncomingFiles } from './image-files.js';
@@ -42,7 +40,6 @@ export class ImageIntake {
     @Inject(ImageFileStore) private readonly files: ImageFileStore,
     @Inject(ImageReplication) private readonly replication: ImageReplication,
     @MemberNameOf private readonly memberName: MemberName,
-    @PeersOf private readonly peers: Peers,
     @Inject(DiskClaims) private readonly claims: DiskClaims,
   ) {}
 
@@ -63,9 +60,6 @@ export class ImageIntake {
       await this.files.inBuildFolder((folder) => checkImageDisks(image.files, { folder, room: image.claim, signal }));
     }
     if (image.isPublished !== true) await this.files.use(() => requireProperSplit(image.files, signal));
-    const { gate } = this.peers;
-    if (image.type === 'virtual-machine' && !gate.has('imageDisks') && (await furtherDisksOf(image.files)).length > 0)
-      gate.require('imageDisks', 'import an image with several disks');
     await this.files.exclusive(image.fingerprint, () => Undo.run((undo) => this.addExclusively(actor, image, undo)));
     image.claim.release();
     // An instance does not wait for copies that it does not need.

@@ -39,7 +39,6 @@ import { architectureOf, type Mapping, mapSettings } from './map-settings.js';
 import { nicTargets } from './nic-targets.js';
 import { NOTES_KEY } from '@incus/api/instances/annotations.js';
 import { mendedBy } from '@incus/base/remedy.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { descriptionOf } from './guest-notes.js';
 import { mapCloudInit } from './map-cloud-init.js';
@@ -98,7 +97,6 @@ export class GuestPlanner {
     @Inject(ConfigChecks) private readonly checks: ConfigChecks,
     @Inject(NewInstancePlanner) private readonly planner: NewInstancePlanner,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
-    @PeersOf private readonly peers: Peers,
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
@@ -161,7 +159,7 @@ export class GuestPlanner {
       inherited: inheritedKeys,
       restrictions: project.config,
       overrides: options.overrides?.devices ?? {},
-      hasNicSlots: this.peers.gate.has('nicSlots') && architectureOf(guest) === 'x86_64',
+      hasNicSlots: architectureOf(guest) === 'x86_64',
       isTaken: (key, value) =>
         isHeldByAnother(view, key, value, undefined) ||
         [...earlier, ...this.pending].some(({ instance }) => Object.values(instance.config).includes(value)),

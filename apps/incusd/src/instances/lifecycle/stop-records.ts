@@ -4,7 +4,6 @@ import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import { faultFrom } from '@incus/base/fault.js';
 import { findInstanceById, type InstanceRecord, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
 import { StoreOf } from '../../core/store.port.js';
@@ -40,7 +39,6 @@ export class StopRecords {
     @EphemeralRemover private readonly ephemeral: EphemeralRemover,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
-    @PeersOf private readonly peers: Peers,
   ) {}
 
   /** Frees what the guest held on the host. The database still says that it runs. */
@@ -63,7 +61,7 @@ export class StopRecords {
       ? await Promise.allSettled([this.ephemeral.removeAfterStop(instance, { reason: 'ephemeral', caller: how.caller })])
       : [];
     if (removal?.status === 'fulfilled') return this.store.transaction(async (tx) => tx.emit(event));
-    const exitStatus = isApplication(instance.config) && this.peers.gate.has('exitStatus') ? how.exit_status : undefined;
+    const exitStatus = isApplication(instance.config) ? how.exit_status : undefined;
     await this.store.transaction(async (tx) => {
       if (findInstanceById(tx, instance.id)?.nodeId !== this.thisMember.id) return;
       patchInstanceConfig(tx, instance.id, {

@@ -84,7 +84,6 @@ export class MemoryObstacles {
 
   private async ask(memberId: number, ids: number[]): Promise<MemoryReport> {
     const failed = (obstacle: string): MemoryReport => ({ obstacle, cpuFlags: [], containers: {} });
-    if (!this.peers.gate.has('containerStates')) return failed('the upgrade of the cluster is not finalized');
     if (memberId === this.thisMember.id) return this.report(ids);
     const node = this.peers.find(memberId);
     if (node === undefined || !this.peers.isReachable(node)) return failed('it does not answer');

@@ -19,11 +19,11 @@ export class HostPorts {
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
-  /** Empty for a member of an older release, where a conflict shows only at the start. @throws Fault if the member does not answer */
+  /** @throws Fault if the member does not answer */
   async of(nodeId: number): Promise<readonly HostPort[]> {
     if (nodeId === this.thisMember.id) return this.here();
     const node = this.peers.find(nodeId);
-    if (node === undefined || !this.peers.gate.answers(node, 'hostPorts')) return [];
+    if (node === undefined) return [];
     return this.peers.call(node, 'hostPorts', undefined, { timeoutMs: ANSWER_MS });
   }
 

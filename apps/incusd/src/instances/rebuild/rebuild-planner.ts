@@ -66,7 +66,7 @@ export class RebuildPlanner {
     const ownerUid = this.idMaps.rootUid(instance.type, instance.expandedConfig);
     const recorded = { ...instance, config: await this.recordedConfig(instance, volume) };
     const rebuilt = rebuiltConfig(recorded, image, idmapJson(this.idMaps.of(instance.type, instance.expandedConfig)));
-    const config = withImageKeys(rebuilt, instance.profileContents, imageKeys && this.checks.readableByMembers(imageKeys), kept);
+    const config = withImageKeys(rebuilt, instance.profileContents, imageKeys, kept);
     const own = withImageDefaults({ ...instance, config }, instance.profileContents, image);
     const after = { ...instance, ...layered(own, expand(own, inheritedBy(instance))) };
     await HostPaths.during((paths) =>

@@ -11,7 +11,6 @@ import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
 import type { Caller } from '../../core/access/caller.js';
 import { bucketNameError } from '../../storage/buckets/core/bucket-checks.js';
 import { bucketEvent } from '../../storage/buckets/core/bucket-names.js';
-import { hasBucketTables } from '@incus/db/repositories/storage/storage-bucket-rows.js';
 
 export interface FoundBucket {
   readonly kind: 'bucket';
@@ -27,7 +26,7 @@ export function unknownBucket(
   { project, name }: Omit<FoundBucket, 'kind'>,
 ): FoundBucket | undefined {
   if (findBucket(view, nodeId, { pool, project, name }) !== undefined) return undefined;
-  const problem = hasBucketTables(view) ? bucketNameError(name) : 'Run "incus cluster upgrade --finalize" first';
+  const problem = bucketNameError(name);
   if (problem !== undefined) throw invalid(`Bucket ${quote(name)} in project ${quote(project)}: ${problem}`);
   return { kind: 'bucket', project, name };
 }

@@ -5,7 +5,6 @@ import type { RunRequest } from '@incus/api/instances/instance-run.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import type { Caller } from '../../core/access/caller.js';
 import { keepAlive } from '../../core/events/events.upgrade.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { warningsOf } from '../../core/operations/operation-warnings.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { OperationsService } from '../../core/operations/operations.service.js';
@@ -23,15 +22,12 @@ export class RunsService {
     @Inject(RunInstances) private readonly instances: RunInstances,
     @Inject(ReadyInstances) private readonly ready: ReadyInstances,
     @Inject(OperationsService) private readonly operations: OperationsService,
-    @PeersOf private readonly peers: Peers,
     @Inject(RunCaches) private readonly caches: RunCaches,
     @Inject(RunReports) private readonly reports: RunReports,
   ) {}
 
-  /** Call it before the request is forwarded: an older member would create an instance that stays. @throws Fault `invalid` */
+  /** Call it before a member is chosen. @throws Fault `invalid` */
   check(post: InstancesPost): void {
-    this.peers.gate.require('lifetimes', 'start a run');
-    if (post.x_run?.caches?.length) this.peers.gate.require('runJobs', 'give a run a cache');
     if (post.source.type !== 'image')
       throw invalid('A run needs an image', because('invalid-value', 'source', { label: 'Name an image as the source' }));
   }

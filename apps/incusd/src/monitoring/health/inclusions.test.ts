@@ -161,7 +161,7 @@ test.each(Object.keys(FAILOVER_REMEDIES) as FailoverGap[])('a failover with the 
 });
 
 test('every kind of stored warning is reported, except that of a backup job, which has its own check', () => {
-  const members = [member('a'), member('b', { answer: { kind: 'older' } })];
+  const members = [member('a'), member('b', { answer: { kind: 'error', message: 'timed out' } })];
   const isReported = (kind: WarningKind): boolean => / warning/.test(reported(otherwiseWell({ members, ...warning(kind) })));
   expect((Object.keys(WARNING_TYPES) as WarningKind[]).filter((kind) => !isReported(kind))).toEqual(['backupFailed']);
 });

@@ -96,7 +96,7 @@ const CASES: readonly (readonly [string, ClusterFacts, readonly string[]])[] = [
   ['a certificate for etcd near its end', etcdCertificate(NOW + DAY), ['warning expiry b']],
   ['an unreadable certificate for etcd', etcdCertificate(0), ['critical expiry b']],
   ['one unapplied entry in a busy shared etcd', onB({ replica: { isCurrent: true, applied: 1, commit: 5000, unapplied: 1 } }), []],
-  ['a member of an older release', withB({ version: '0.1.0', answer: { kind: 'older' } }), ['warning version']],
+  ['a member of an older release', withB({ version: '0.5.0' }), ['warning version']],
   ['an upgrade that is not finalized', cluster({ isFinalized: false }), ['warning version']],
   ['a replica that applies slowly', onB({ replica: { isCurrent: true, applied: 3000, commit: 3000 } }), ['warning replica b']],
   ['a log that the leader cannot fill', withB({ unreplicated: 2000 }), ['warning replica b']],

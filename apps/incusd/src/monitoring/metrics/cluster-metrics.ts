@@ -94,7 +94,7 @@ export class ClusterMetrics {
     const isFinalized = store.schemaVersion >= store.newestSchema;
     return [
       memberSeries(this.members.listNow()),
-      peers.gate.has('clusterReboots') ? store.readNow(maintenanceSeries) : '',
+      store.readNow(maintenanceSeries),
       seriesText(
         'incus_cluster_fault_tolerance',
         'gauge',

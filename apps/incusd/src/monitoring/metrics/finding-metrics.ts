@@ -44,6 +44,6 @@ export class FindingMetrics {
 
   /** A report asks every member, so only one of those that reach each other makes it, with or without a quorum. */
   private isOldest(): boolean {
-    return !this.peers.reachable().some((node) => node.id < this.thisMember.id && this.peers.gate.hasOn(node, 'findingMetrics'));
+    return !this.peers.reachable().some((node) => node.id < this.thisMember.id);
   }
 }

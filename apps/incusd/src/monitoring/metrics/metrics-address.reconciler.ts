@@ -1,9 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import {
-  metricsAddresses,
-  setMetricsAddress,
-  storesMetricsAddresses,
-} from '@incus/db/repositories/cluster/nodes-metrics-addresses.repository.js';
+import { metricsAddresses, setMetricsAddress } from '@incus/db/repositories/cluster/nodes-metrics-addresses.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Log } from '../../core/log.js';
 import { Loop } from '../../core/loop.js';
@@ -48,8 +44,6 @@ export class MetricsAddressReconciler {
     const { id, isClustered } = this.thisMember;
     const address = this.https.metricsAddress;
     if (!isClustered || this.store.readNow(metricsAddresses).get(id) === address) return;
-    // An upgrade is not finalized yet.
-    if (!this.store.readNow(storesMetricsAddresses)) return this.passes.after(RETRY_MS);
     // The server may have joined a different cluster, and has a different ID there.
     await this.store.transaction(async (tx) => void (this.thisMember.id === id && setMetricsAddress(tx, id, address)));
   }

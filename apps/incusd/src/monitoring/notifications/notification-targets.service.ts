@@ -21,7 +21,6 @@ import type { Store } from '@incus/db/store/store.js';
 import type { LifecycleVerb } from '@incus/api/server/lifecycle-actions.js';
 import type { Caller } from '../../core/access/caller.js';
 import { lifecycleEvent } from '../../core/events/event-hub.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
 import { NotificationSender } from './notification-sender.js';
 import { checkedSettings, typeOf } from './target-config.js';
@@ -33,7 +32,6 @@ export const COLLECTION = 'x-notification-targets';
 export class NotificationTargetsService {
   constructor(
     @StoreOf private readonly store: Store,
-    @PeersOf private readonly peers: Peers,
     @Inject(NotificationSender) private readonly sender: NotificationSender,
   ) {}
 
@@ -46,14 +44,13 @@ export class NotificationTargetsService {
   }
 
   async create(caller: Caller, post: NotificationTargetsPost): Promise<void> {
-    this.peers.gate.require('notifications', 'add a notification target');
     const { name, description } = post;
     if (!/^[A-Za-z0-9][\w.-]{0,62}$/.test(name))
       throw invalid(
         `Invalid target name ${quote(name)}: use 1 to 63 letters, digits, dots, hyphens and underscores, and begin with a letter or digit`,
       );
     const type = typeOf(post.type);
-    const settings = this.checked(type, post);
+    const settings = checkedSettings(type, post);
     await this.store.transaction(async (tx) => {
       insertNotificationTarget(tx, { name, type, description, ...settings });
       tx.emit(eventOf(caller, 'created', name));
@@ -70,7 +67,7 @@ export class NotificationTargetsService {
       updateNotificationTarget(tx, {
         ...before,
         description,
-        ...this.checked(before.type, { config, secrets: { ...kept, ...secrets } }),
+        ...checkedSettings(before.type, { config, secrets: { ...kept, ...secrets } }),
       });
       tx.emit(eventOf(caller, 'updated', name));
     });
@@ -94,12 +91,6 @@ export class NotificationTargetsService {
     if (error !== '') throw invalid(`Could not send a notification to ${quote(name)}: ${error}`);
     if (target.error === '') return;
     await this.store.transaction(async (tx) => recordDelivery(tx, target.id, { ...getNotificationTarget(tx, name), error: '' }));
-  }
-
-  private checked(...given: Parameters<typeof checkedSettings>): ReturnType<typeof checkedSettings> {
-    const settings = checkedSettings(...given);
-    if ('helo' in settings.config) this.peers.gate.require('mailGreeting', 'set the key "helo"');
-    return settings;
   }
 }
 

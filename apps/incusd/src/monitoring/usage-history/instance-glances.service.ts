@@ -9,7 +9,6 @@ import { Log } from '../../core/log.js';
 import type { RemoteGlance } from '../../core/member/internal-calls.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
-import { globalAddresses, sparklineOf } from './glance-parts.js';
 import { OwnGlances } from './own-glances.js';
 
 /** How long the other rows wait for a member. It may itself wait for a guest. */
@@ -44,25 +43,11 @@ export class InstanceGlances {
 
   private async ask(node: NodeRecord, ids: number[]): Promise<Glances> {
     try {
-      const asked = this.peers.gate.answers(node, 'glances')
-        ? this.peers.call(node, 'glances', { ids }, { timeoutMs: BUDGET_MS })
-        : this.askOlder(node, ids);
+      const asked = this.peers.call(node, 'glances', { ids }, { timeoutMs: BUDGET_MS });
       return (await within(BUDGET_MS, asked)) ?? {};
     } catch (error) {
       this.log.warn({ err: error, member: node.name }, 'could not get instance glances from a member');
       return {};
     }
-  }
-
-  /** Release 0.1.0 has the states, but no history. */
-  private async askOlder(node: NodeRecord, ids: number[]): Promise<Glances> {
-    const told = await this.peers.call(node, 'instances', { ids, with_state: true }, { timeoutMs: BUDGET_MS });
-    return Object.fromEntries(
-      Object.entries(told).flatMap(([id, { state }]) =>
-        state === null || state.pid === 0
-          ? []
-          : [[id, { addresses: globalAddresses(state.network), cpu: sparklineOf([]), memory: state.memory.usage }] as const],
-      ),
-    );
   }
 }

@@ -43,11 +43,10 @@ export class UsageHistoryService {
   async ofInstance(caller: Caller, name: string, range: UsageRange): Promise<UsageHistory> {
     const instance = await this.store.read((view) => getInstance(view, caller.project, name));
     const request = { id: instance.id, created_at: instance.createdAt, range, end_ms: clock.nowMs() };
-    const asked = this.peers.reachable().filter((node) => !isWitness(node) && this.peers.gate.answers(node, 'usage'));
+    const asked = this.peers.reachable().filter((node) => !isWitness(node));
     const [own, ...others] = await Promise.all([this.partOf(instance, request), ...asked.map((node) => this.ask(node, request))]);
     const present = instance.nodeId === this.thisMember.id ? own : others[asked.findIndex(({ id }) => id === instance.nodeId)];
-    if (present === undefined)
-      caller.warn?.(`The history lacks the part of member ${quote(instance.location)}, which does not answer or runs an older version`);
+    if (present === undefined) caller.warn?.(`The history lacks the part of member ${quote(instance.location)}, which does not answer`);
     return [own, ...others].reduce<UsageHistory>(filledFrom, present ?? own);
   }
 

@@ -28,7 +28,6 @@ import { requireZones } from '../zones/zones-of-network.js';
 import { requireFreeParent } from './parent-use.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
 import { networkRules } from '@incus/drivers/network/registry.js';
-import { requireKnownToMembers, requireMemberTunnels } from './network-gate.js';
 import { findMesh } from '@incus/db/repositories/networks/mesh.repository.js';
 import { requireTargets } from '../ovn/target-subnets.js';
 
@@ -48,14 +47,13 @@ export class NetworkConfigChecks {
   }
 
   /** @returns The configuration to store, with `auto` resolved and the uplink chosen. @throws Fault */
-  async resolve(caller: Caller, network: NetworkRecord, asked: ConfigMap, targeted: readonly string[] = []): Promise<ConfigMap> {
+  async resolve(caller: Caller, network: NetworkRecord, asked: ConfigMap): Promise<ConfigMap> {
     const { name, project, config: former } = network;
     const driver = networkDriver(this.drivers, network.type);
     requireShortLists([asked], [former]);
     checkNetworkHostAccess(await this.store.read((view) => getProject(view, caller.project)), networkRules(network.type), asked, former);
     driver.validate(name, asked);
-    requireKnownToMembers(this.peers.gate, network.type, former, asked);
-    requireMemberTunnels(this.peers.gate, targeted);
+    this.peers.gate.requireSettings(former, asked);
     if (usesOpenVSwitch(asked) !== usesOpenVSwitch(former)) await this.store.read((view) => this.requireIdle(view, network));
     this.store.readNow((view) => requireMemberKeys(view, former, asked));
     this.store.readNow((view) => demandNetworkReferences(view, caller, project, asked, former));

@@ -19,7 +19,6 @@ import { setNetworkMemberState, setNetworkState } from '@incus/db/repositories/n
 import { listServers } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { networkRules } from '@incus/drivers/network/registry.js';
 import { restrictedBy } from '@incus/api/projects/project-remedies.js';
-import { requireKnownToMembers, requireMemberTunnels } from './network-gate.js';
 
 /** Checks a request to create a network, and passes it to the steps for a single server or for a cluster. */
 @Injectable()
@@ -36,7 +35,6 @@ export class NetworkCreateService {
   async create(caller: Caller, post: NetworksPost, target = ''): Promise<{ readonly project: string }> {
     const scope = await this.store.read((view) => scopeOf(view, caller.project, 'networks'));
     const request = this.check(caller, scope, post);
-    if (target !== '') requireMemberTunnels(this.peers.gate, Object.keys(post.config));
     if (target !== '') await this.clustered.define(target, request);
     else if (await this.store.read((view) => this.clustered.concerns(view, scope.owner, post))) await this.clustered.create(request);
     else await this.standalone.create(request);
@@ -69,8 +67,7 @@ export class NetworkCreateService {
     if (owner !== DEFAULT_PROJECT && !capabilitiesOf({ type }).allowedInProjects)
       throw invalid('Network type does not support non-default projects');
     for (const config of configs) checkNetworkHostAccess(requested, networkRules(type), config, {});
-    for (const config of configs) requireKnownToMembers(this.peers.gate, type, {}, config);
-    requireMemberTunnels(this.peers.gate, Object.values(post.x_member_config ?? {}).flatMap(Object.keys));
+    for (const config of configs) this.peers.gate.requireSettings({}, config);
     const event = networkEvent(caller, { action: 'network-created', path: ['networks', post.name], project: owner });
     return { driver, type, project: owner, post, event };
   }

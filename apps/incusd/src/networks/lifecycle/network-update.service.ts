@@ -44,7 +44,7 @@ export class NetworkUpdateService {
       const put = change(this.render(network, target));
       const asked = this.thisMember.isClustered ? withKeptKeys(network, put.config, target) : put.config;
       const targeted = this.thisMember.isClustered && target !== '' ? changedTunnelEnds(network.config, asked) : [];
-      const config = await this.checks.resolve(caller, network, asked, targeted);
+      const config = await this.checks.resolve(caller, network, asked);
       const updated = { ...network, config };
       const exists = existsOn(network, this.thisMember.name);
       const changesHost = exists && (!this.availability.isAvailable(network.id) || differsOnHost(network.config, config));

@@ -18,8 +18,6 @@ import { meshMembers } from '../mesh/stored-ports.js';
 import { StoreOf } from '../../core/store.port.js';
 import { namedAcls, ovnAcls } from '../rules/named-acls.js';
 import { transitsOf } from '../integrations/transit-switches.js';
-import { schemaVersion } from '@incus/db/migrations/migrate.js';
-import { NEWER_FEATURES } from '../../core/member/newer-features.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { meshListeners } from '../listeners/mesh-targets.js';
 
@@ -94,7 +92,6 @@ export class NetworkSpecs {
     const gateways = nodes.filter(({ roles }) => roles.includes('ovn-chassis')).map(({ id }) => id);
     return {
       uplink,
-      hasProjectDomains: schemaVersion(view) >= NEWER_FEATURES.projectDomains,
       acls: ovnAcls(view, network.project, (acl, subject) => this.reportUnknown(network.project, acl, subject)),
       loadBalancers: listLoadBalancers(view, network.id),
       peers: peers.flatMap((peer) => this.peer(view, peer)),

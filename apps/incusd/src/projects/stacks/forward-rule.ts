@@ -4,7 +4,7 @@ import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/in
 import { findMeshById, hasMeshes, listPortsOfInstance } from '@incus/db/repositories/networks/mesh.repository.js';
 import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
 import { setWaitingForwards, type WaitingForward, waitingForwardsOf } from '@incus/db/repositories/stacks/stack-forwards.repository.js';
-import { stackIdOfService, storesPolicy } from '@incus/db/repositories/stacks/stack-policy.repository.js';
+import { stackIdOfService } from '@incus/db/repositories/stacks/stack-policy.repository.js';
 import { findStackById } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { CommitCheck, View } from '@incus/db/store/store.types.js';
 import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
@@ -18,7 +18,7 @@ export const STACKS_KEEP_FORWARDS: CommitCheck = {
   run(before, tx, changes) {
     for (const { before: port, after } of changes.filter(({ table }) => table === 'mesh_ports')) {
       const instanceId = port?.['instance_id'];
-      if (port === undefined || after !== undefined || typeof instanceId !== 'number' || !storesPolicy(tx)) continue;
+      if (port === undefined || after !== undefined || typeof instanceId !== 'number') continue;
       const stackId = stackIdOfService(before, instanceId);
       const instance = stackId === undefined ? undefined : findInstanceById(before, instanceId);
       if (stackId === undefined || instance === undefined || findStackById(tx, stackId) === undefined) continue;

@@ -6,7 +6,7 @@ import { APPLY_KEYS, urlOfMark } from '@incus/api/server/apply.js';
 import { familyOf, POLICY_FAMILIES, type PolicyFamily, STACK_POLICY } from '@incus/api/server/stack-policy.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { expand, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { patchPolicy, policyRowsOf, stackIdOfService, storesPolicy } from '@incus/db/repositories/stacks/stack-policy.repository.js';
+import { patchPolicy, policyRowsOf, stackIdOfService } from '@incus/db/repositories/stacks/stack-policy.repository.js';
 import { findStackById } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { CommitCheck, Tx, View } from '@incus/db/store/store.types.js';
 import { withoutEmpty } from './differences.js';
@@ -53,7 +53,6 @@ function sharedPolicy(family: PolicyFamily, services: readonly ConfigMap[]): Con
 
 /** For services that have arrived with their keys, as by an apply or a restore. It never takes anything from the stack. */
 export function adoptMissingPolicy(tx: Tx, stackId: number): void {
-  if (!storesPolicy(tx)) return;
   const missing = POLICY_FAMILIES.filter((family) => !hasFamily(tx, stackId, family));
   const services = missing.length === 0 ? [] : decidingServices(tx, stackId).map(adoptableKeys);
   for (const family of missing) adopt(tx, stackId, family, sharedPolicy(family, services));
@@ -71,7 +70,7 @@ export const STACKS_ADOPT_POLICY: CommitCheck = {
       const family = familyConcerned(String(key));
       return family === undefined ? [] : [{ family, instanceId: Number(instanceId), key: String(key), was: former?.['value'] }];
     });
-    if (edits.length === 0 || !storesPolicy(tx)) return;
+    if (edits.length === 0) return;
     for (const instanceId of new Set(edits.map((edit) => edit.instanceId))) {
       const stackId = stackIdOfService(tx, instanceId);
       if (stackId === undefined || stackIdOfService(before, instanceId) !== stackId) continue;

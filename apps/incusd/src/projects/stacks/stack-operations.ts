@@ -6,7 +6,6 @@ import type { IncusClient } from '@incus/client/incus-client.js';
 import type { Caller } from '../../core/access/caller.js';
 import { clock } from '../../core/clock.js';
 import { OwnRequests } from '../../core/http/own-requests.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { OperationsService } from '../../core/operations/operations.service.js';
 import { nameOf } from './object-names.js';
@@ -46,18 +45,15 @@ export interface RunSpec {
 export class StackOperations {
   constructor(
     @Inject(OwnRequests) private readonly requests: OwnRequests,
-    @PeersOf private readonly peers: Peers,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @EventHubOf private readonly events: EventHub,
   ) {}
 
-  /** @throws Fault `invalid` while the cluster has members of an earlier release */
   begin(
     asking: Caller,
     { description, project = asking.project, isConfidential = false }: RunSpec,
     work: (run: Run) => Promise<void>,
   ): Operation {
-    this.peers.gate.require('stacks', 'apply on the server');
     return this.operations.begin(asking, {
       description,
       isConfidential,

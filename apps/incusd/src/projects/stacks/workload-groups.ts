@@ -2,16 +2,13 @@
 import { Fault } from '@incus/base/fault.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { View } from '@incus/db/store/store.types.js';
-import { hasCarriers } from '@incus/db/repositories/replication/replicas.repository.js';
-import { canHaveCarrier, hasLocalRoot } from '@incus/db/repositories/replication/shared-volumes.js';
-import { schemaVersion } from '@incus/db/migrations/migrate.js';
+import { canHaveCarrier } from '@incus/db/repositories/replication/shared-volumes.js';
 import { labelledOf } from '@incus/scheduler/layout.js';
 import { type Caller, link } from '../../core/access/caller.js';
 import { isUnlimited } from '../../core/access/authorizer.js';
 import { type Mount, mountsOf, workloadOf } from './workloads.js';
 import { demandRequest } from './request-rights.js';
 import { stackNameOf } from './stack-services.js';
-import { NEWER_FEATURES } from '../../core/member/newer-features.js';
 
 const volumeTies = (view: View, mounts: readonly Mount[]): string[] =>
   mounts.flatMap(({ volume }) => (volume !== undefined && canHaveCarrier(view, volume) ? `volume/${volume.id}` : []));
@@ -24,7 +21,7 @@ function stackTies(view: View, instance: InstanceRecord): string[] {
 }
 
 function connected(view: View, first: InstanceRecord, tiesOf: (instance: InstanceRecord) => string[]): InstanceRecord[] {
-  const ties = new Set(hasCarriers(view) ? tiesOf(first) : []);
+  const ties = new Set(tiesOf(first));
   if (ties.size === 0) return [first];
   const near = workloadOf(view, first)
     .instances.filter(({ nodeId }) => nodeId === first.nodeId)
@@ -41,13 +38,6 @@ export const volumeGroupOf = (view: View, first: InstanceRecord): InstanceRecord
 /** The same with the services that its stack keeps on its member, in the order in which they start. */
 export const groupOf = (view: View, first: InstanceRecord): InstanceRecord[] =>
   connected(view, first, (instance) => [...volumeTies(view, mountsOf(view, instance)), ...stackTies(view, instance)]);
-
-/** Those that one transaction moves. Release 0.4.0 hands a root volume on a shared pool over by itself. */
-export function moveGroupOf(view: View, instance: InstanceRecord): InstanceRecord[] {
-  const group = groupOf(view, instance);
-  const movesAsOne = group.every((one) => hasLocalRoot(view, one)) || schemaVersion(view) >= NEWER_FEATURES.sharedGroupMoves;
-  return movesAsOne ? group : [instance];
-}
 
 /** Puts each item into one group. @param idsWith The IDs of an item's group, in their order. */
 export function inGroups<Item extends { readonly instance: { readonly id: number } }>(

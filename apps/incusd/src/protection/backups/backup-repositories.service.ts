@@ -63,7 +63,6 @@ export class BackupRepositoriesService {
 
   /** It is stored only when restic has opened or created it. */
   async create(caller: Caller, post: BackupRepositoriesPost): Promise<void> {
-    this.peers.gate.require('backupRepositories', 'add a backup repository');
     const problem = isRepositoryName(post.name);
     if (problem !== undefined) throw invalid(problem);
     checkUrl(post.url);

@@ -65,7 +65,6 @@ export class RepositoryBackupsService {
   /** @param isTargeted The request names this member. */
   async create(caller: Caller, name: string, post: RepositoryBackupsPost, isTargeted: boolean): Promise<OperationRecord> {
     checkType(post.type);
-    if (post.images) this.peers.gate.require('stackBackups', 'back up images');
     const { repository, subject } = await this.store.read((view) => {
       const found = { repository: repositoryFor(view, caller, name), subject: this.subjectOf(view, caller, name, post, isTargeted) };
       const order = { caller, repository: found.repository };
@@ -84,17 +83,12 @@ export class RepositoryBackupsService {
       subject: this.subjectOf(view, caller, name, { type: 'instance', name: post.name, pool: '', full: false }, false),
     }));
     demandInProject(caller, 'can_create_instances', caller.project);
-    this.peers.gate.require('backupSets', 'run a recovery drill');
     return this.onMember(caller, subject, { path: [name, 'drills'], body: post }, () =>
       this.jobs.begin({ kind: 'drill', repository, subject }, { caller }),
     );
   }
 
   restoreInPlace(caller: Caller, found: FoundBackup, post: RepositoryBackupRestorePost): Promise<OperationRecord> {
-    this.peers.gate.require('backupSets', 'restore a backup in place');
-    if (post.restart) this.peers.gate.require('workflows', 'restart an instance for a restore');
-    if (post.dry_run || post.stack) this.peers.gate.require('stackBackups', 'plan a restore, or restore a stack');
-    if (post.rewind_policy) this.peers.gate.require('policyRewinds', 'rewind policy');
     const subject = this.inPlace.targetOf(caller, found, post);
     const path = [found.repository.name, 'backups', found.backup.id, 'restore'];
     return this.onMember(caller, subject, { path, body: post }, () => this.inPlace.begin(caller, found, post, subject));
@@ -145,7 +139,6 @@ export class RepositoryBackupsService {
     demandBackupsOf(caller, { type: 'bucket', project, name, pool });
     if (name === '' || pool === '') throw invalid('Name a bucket and its pool');
     requireGiven(view, project, repository);
-    this.peers.gate.require('bucketBackups', 'back up a bucket');
     const [{ id }, isHere] = [this.thisMember, isTargeted || caller.identity.kind === 'member'];
     const [bucket, other] = listBuckets(view, { project, pool, name }).filter(({ nodeId }) => !isHere || (nodeId ?? id) === id);
     if (bucket === undefined) throw notFound('Storage bucket not found', coded('missing bucket'));

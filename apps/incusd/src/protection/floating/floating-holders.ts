@@ -73,10 +73,6 @@ export class FloatingHolders {
     @Inject(FloatingProxy) private readonly proxy: FloatingProxy,
   ) {}
 
-  get hasTable(): boolean {
-    return this.peers.gate.has('meshNetworks');
-  }
-
   get hasOtherMembers(): boolean {
     return this.peers.others().length > 0;
   }
@@ -91,7 +87,7 @@ export class FloatingHolders {
       former?.id === row.id && former.nodeId === row.nodeId && former.promisedMs === row.promisedMs
         ? former
         : { ...row, seenAtMs: monotonicMs(), routings: [this.routingOf(row.address)] };
-    const rows = this.hasTable ? this.store.readNow(listHolders) : [];
+    const rows = this.store.readNow(listHolders);
     this.rows = new Map(rows.map((row) => [row.address, seen(row)]));
     for (const asked of [this.calls, this.knocks])
       for (const id of asked.keys()) if (!rows.some(({ nodeId }) => nodeId === id)) asked.delete(id);
@@ -113,12 +109,12 @@ export class FloatingHolders {
 
   /** Whether the holder's host ends its hold when it hears a different one on the LAN. A takeover then ignores its promise. */
   givesWay({ link, promisedMs }: FloatingHolder): boolean {
-    return link !== '' && [ABSENCE_MS, UNLIMITED].includes(promisedMs) && this.peers.gate.has('watchedAddresses');
+    return link !== '' && [ABSENCE_MS, UNLIMITED].includes(promisedMs);
   }
 
   /** Whether a crash of the holder's daemon leaves its host with a hold that gives way. */
   outlastsCrash({ promisedMs }: FloatingHolder): boolean {
-    return promisedMs === 0 && this.peers.gate.has('watchedAddresses');
+    return promisedMs === 0;
   }
 
   /** Whether the targets have changed or moved since the holder's daemon left. */
@@ -152,7 +148,7 @@ export class FloatingHolders {
 
   /** Routers keep the routes of a daemon that has stopped or crashed, and its host goes on forwarding. */
   private isKeptByRouters(holder: SeenHolder, node: NodeRecord): boolean {
-    if (holder.link !== '' || !this.peers.gate.has('watchedAddresses')) return false;
+    if (holder.link !== '') return false;
     if (holder.promisedMs === ROUTED_ABSENCE_MS) return this.isPromised(holder, '');
     return holder.promisedMs === 0 && this.peers.silentMs(node.identity?.member ?? '') < ROUTED_CRASH_MS;
   }

@@ -8,15 +8,14 @@ import {
   UNLIMITED,
 } from '@incus/db/repositories/networks/floating-holders.repository.js';
 import type { Store } from '@incus/db/store/store.js';
-import { hasAddress, type Lan, monotonicMs } from '@incus/drivers/network/floating/lan.js';
+import { type Lan, monotonicMs } from '@incus/drivers/network/floating/lan.js';
 import { Log } from '../../core/log.js';
 import { Loop } from '../../core/loop.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { LanOf } from '../../networks/listeners/lan.port.js';
 import { StoreOf } from '../../core/store.port.js';
 import { ABSENCE_MS } from '../healing/terms.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
-import { KERNEL_DELAY_MS, LEASE_MS, RENEW_MS, RESTART_MS, ROUTED_ABSENCE_MS, START_MS, WITHOUT_QUORUM_MS } from './lease-times.js';
+import { KERNEL_DELAY_MS, LEASE_MS, RENEW_MS, ROUTED_ABSENCE_MS, WITHOUT_QUORUM_MS } from './lease-times.js';
 import { canonicalValue } from '@incus/drivers/network/addresses/canonical-values.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import { ingressFloatingAddress } from '../../networks/listeners/ingress-ports.js';
@@ -70,7 +69,6 @@ export class FloatingLeases {
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @LanOf private readonly lan: Lan,
-    @PeersOf private readonly peers: Peers,
     @Log private readonly log: Log,
   ) {}
 
@@ -132,19 +130,6 @@ export class FloatingLeases {
     await this.storePromise([address], 0);
   }
 
-  /** Keeps the addresses that the last daemon has left until this one has started. Only once, so that a daemon that keeps failing loses them. */
-  async coverStart(): Promise<void> {
-    const untilMs = monotonicMs() + START_MS - KERNEL_DELAY_MS;
-    const left = this.store.readNow(listHolders).filter((row) => row.nodeId === this.thisMember.id && row.promisedMs === RESTART_MS);
-    if (left.length === 0) return;
-    const present = left.filter(({ address, link }) => link === '' || hasAddress(this.lan.addresses(), address));
-    const promised = await this.storePromise(
-      present.map(({ address }) => address),
-      START_MS,
-    );
-    for (const { address, link } of present) if (link !== '' && promised.includes(address)) await this.lan.hold(link, address, untilMs);
-  }
-
   /** Keeps the addresses on the host until the next daemon has started. @throws Fault `unavailable` without a quorum */
   async promiseAbsence(): Promise<void> {
     const limited = [...this.holds].filter(([, { rivals }]) => rivals !== 'none');
@@ -177,11 +162,10 @@ export class FloatingLeases {
   private afterCrashMsOf(address: string): number {
     const config = this.store.readNow(readServerConfig);
     const isOfApi = address === canonicalValue(config[API_ADDRESS_KEY] ?? '') && address !== ingressFloatingAddress(config);
-    return isOfApi || !this.peers.gate.has('watchedAddresses') ? 0 : ABSENCE_MS;
+    return isOfApi ? 0 : ABSENCE_MS;
   }
 
   private absenceMsOf({ link }: Hold): number {
-    if (!this.peers.gate.has('watchedAddresses')) return RESTART_MS;
     return link === '' ? ROUTED_ABSENCE_MS : ABSENCE_MS;
   }
 

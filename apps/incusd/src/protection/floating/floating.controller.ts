@@ -4,7 +4,6 @@ import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js
 import { listHolders } from '@incus/db/repositories/networks/floating-holders.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { type Reply, sync } from '../../core/http/reply.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { StoreOf } from '../../core/store.port.js';
 
@@ -14,7 +13,6 @@ export class FloatingController {
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @PeersOf private readonly peers: Peers,
   ) {}
 
   @Get()
@@ -23,7 +21,7 @@ export class FloatingController {
   }
 
   private held(view: View): FloatingAddress[] {
-    return (this.peers.gate.has('meshNetworks') ? listHolders(view) : []).map(({ address, nodeId, link }) => ({
+    return listHolders(view).map(({ address, nodeId, link }) => ({
       address,
       member: this.thisMember.isClustered ? (findNodeById(view, nodeId)?.name ?? '') : '',
       interface: link,

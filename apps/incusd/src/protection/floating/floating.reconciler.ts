@@ -2,19 +2,16 @@ import { Inject, Injectable } from '@nestjs/common';
 import { within } from '@incus/base/within.js';
 import type { FloatingHolder } from '@incus/db/repositories/networks/floating-holders.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
-import { monotonicMs } from '@incus/drivers/network/floating/lan.js';
 import { clock } from '../../core/clock.js';
 import { until } from '../../core/deadline.js';
 import { Loop } from '../../core/loop.js';
 import { rounds } from '../../core/member/rounds.js';
 import { LISTENER_TABLES } from '../../networks/listeners/mesh-targets.js';
-import { retrying } from '../../core/retries.js';
 import { StoreOf } from '../../core/store.port.js';
 import { AddressTasks } from './address-tasks.js';
 import { FloatingClaims } from './floating-claims.js';
 import { FloatingLeases } from './floating-leases.js';
 import { FloatingWishes, type Wish } from './floating-wishes.js';
-import { RENEW_MS, RESTART_MS } from './lease-times.js';
 import { FloatingHolders } from './floating-holders.js';
 
 type Task = (signal: AbortSignal) => Promise<void>;
@@ -29,7 +26,6 @@ const HANDOVER_MS = 2_000;
 
 /** A failure to write the rules of the API and the proxy is reported and retried like that of an address. */
 const RULES = 'rules';
-const START = 'start';
 
 const TABLES: ReadonlySet<string> = new Set([...LISTENER_TABLES, 'networks_config', 'config']);
 const MEMBER_TABLES: ReadonlySet<string> = new Set(['floating_holders', 'nodes', 'nodes_roles', 'nodes_shutdowns', 'nodes_restarts']);
@@ -61,15 +57,6 @@ export class FloatingReconciler {
   /** Whether the host may have the address only as its holder. */
   isFloating(address: string): boolean {
     return this.holders.rows.has(address) || this.leases.linkOf(address) !== undefined;
-  }
-
-  /** Call first of all. It does not delay the start. */
-  prepare(): void {
-    if (!this.holders.hasTable) return;
-    const endMs = monotonicMs() + RESTART_MS;
-    // The member may not have heard the others yet.
-    const pauseAfter = (signal: AbortSignal) => (): number | undefined => (signal.aborted || monotonicMs() > endMs ? undefined : RENEW_MS);
-    this.tasks.run(START, (signal) => retrying(() => this.leases.coverStart(), pauseAfter(signal)));
   }
 
   /** Call when the networks are up and the API is served. */
@@ -126,7 +113,6 @@ export class FloatingReconciler {
 
   private async pass(): Promise<void> {
     // Its long hold must not come after a short one.
-    if (this.tasks.has(START)) return;
     this.holders.noteContact();
     const { services } = this.wishes;
     const ports = this.isLeaving ? [] : services.wanted;

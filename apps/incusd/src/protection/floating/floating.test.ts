@@ -20,7 +20,7 @@ import { FloatingLeases } from './floating-leases.js';
 import { FloatingProxy } from './floating-proxy.js';
 import type { FloatingWishes } from './floating-wishes.js';
 import { FloatingReconciler } from './floating.reconciler.js';
-import { LEASE_MS, RESTART_MS } from './lease-times.js';
+import { LEASE_MS } from './lease-times.js';
 import { FloatingHolders } from './floating-holders.js';
 
 /** Two members on one database and one LAN, in virtual time. Every step checks that at most one has the address. */
@@ -33,7 +33,6 @@ let store: Store;
 let hosts: readonly [Host, Host];
 let isLanSplit: boolean;
 let hasStranger: boolean;
-let isUpgraded: boolean;
 /** Empty for BGP. */
 let link: string;
 
@@ -68,8 +67,7 @@ class Host {
     if (this.afterCrashMs > 0) this.take(monotonicMs() + this.afterCrashMs, true);
   }
 
-  /** @param ms How long the start takes. */
-  start(ms = 0): void {
+  start(): void {
     const asked = <T>(work: () => Promise<T>): Promise<T> =>
       this.hasQuorum ? work() : Promise.reject(new Fault('unavailable', 'No quorum'));
     const own = {
@@ -83,7 +81,6 @@ class Host {
     } as unknown as Store;
     const member = { id: this.id } as ThisMember;
     const peers = {
-      gate: { has: (feature: string) => isUpgraded || feature !== 'watchedAddresses' },
       others: () => hosts.filter((host) => host !== this),
       call: (host: Host) => (host.isHung ? Promise.reject(new Error('No answer')) : Promise.resolve()),
       find: (id: number) => hosts[id - 1],
@@ -100,15 +97,14 @@ class Host {
     Object.defineProperty(wishes, 'rivals', { get: () => (this.isUnrivalled ? 'absent' : 'present') });
     Object.defineProperty(wishes, 'lostLinks', { get: () => new Map(this.hasCarrier ? [] : [[ADDRESS, 'eth0']]) });
     const warnings = { report: ({ message }: Report) => void (this.warning = message), resolve: () => void (this.warning = undefined) };
-    const leases = new FloatingLeases(own, member, this.lan, peers, log);
+    const leases = new FloatingLeases(own, member, this.lan, log);
     const holders = new FloatingHolders(own, peers, log, this.proxy);
     const [claims, tasks] = [
       new FloatingClaims(own, member, this.lan, holders, leases),
       new AddressTasks(member, warnings as unknown as WarningsService, log),
     ];
     this.daemon = new FloatingReconciler(own, holders, wishes, leases, claims, tasks);
-    this.daemon.prepare();
-    setTimeout(() => this.daemon?.start(), ms);
+    setTimeout(() => this.daemon?.start(), 0);
   }
 
   async stop(): Promise<void> {
@@ -145,7 +141,7 @@ class Host {
 
 /** @returns The virtual time that has passed. */
 async function passUntil(condition: () => boolean): Promise<number> {
-  for (let ms = 0; ms < 2 * RESTART_MS; ms += STEP_MS) {
+  for (let ms = 0; ms < 60_000; ms += STEP_MS) {
     if (condition()) return ms;
     await jest.advanceTimersByTimeAsync(STEP_MS);
     await new Promise(setImmediate);
@@ -176,7 +172,6 @@ beforeEach(async () => {
   jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask'] });
   jest.spyOn(clock, 'sleep').mockImplementation((ms) => new Promise((resolve) => void setTimeout(resolve, ms)));
   [isLanSplit, hasStranger, hosts] = [false, false, [new Host(1), new Host(2)]];
-  isUpgraded = true;
   link = 'eth0';
   for (const host of hosts) host.start();
   await passUntil(() => hosts[0].holds);
@@ -223,21 +218,6 @@ test('a silent holder keeps the address while it answers on the LAN, and loses i
   await passUntil(() => two.holds);
 });
 
-test('beside release 0.3.0 the address stays through a restart, and moves if the daemon does not come back', async () => {
-  isUpgraded = false;
-  const [one, two] = hosts;
-  await one.stop();
-  [isLanSplit, one.isHeard] = [true, false];
-  await expectThroughout(10_000, () => one.holds);
-  one.isHeard = true;
-  one.start(RESTART_MS);
-  await expectThroughout(RESTART_MS + 1_000, () => one.holds);
-  expect(promisedMs()).toBe(0);
-  await one.stop();
-  one.isHeard = false;
-  expect(await passUntil(() => two.holds)).toBeGreaterThan(RESTART_MS);
-});
-
 test('a holder without a rival needs no quorum, and takes that promise back only with one', async () => {
   const [one] = hosts;
   one.isUnrivalled = true;
@@ -264,7 +244,7 @@ test('an absent daemon keeps the address until its host dies', async () => {
   const [one, two] = hosts;
   await one.stop();
   one.isHeard = false;
-  await expectThroughout(RESTART_MS + 5_000, () => one.holds && promisedMs() === ABSENCE_MS);
+  await expectThroughout(35_000, () => one.holds && promisedMs() === ABSENCE_MS);
   one.untilMs = 0;
   expect(await passUntil(() => two.holds)).toBeLessThan(5_000);
 });
@@ -342,11 +322,4 @@ test.each([0, 10_000])('after a crash and a lost probe, the address moves when i
   await expectThroughout(ms, () => one.holds && two.warning === undefined);
   await changeRules();
   expect(await passUntil(() => two.holds)).toBeLessThan(6_000);
-});
-
-test('a silent holder of release 0.3.0 is not displaced while it answers, also with outdated rules', async () => {
-  const [one, two] = hosts;
-  [isUpgraded, one.isHeard] = [false, false];
-  await changeRules();
-  await expectThroughout(2 * LEASE_MS, () => one.holds && !two.holds);
 });

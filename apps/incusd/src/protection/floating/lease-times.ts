@@ -7,10 +7,6 @@ export const RENEW_MS = 500;
 export const ROUTED_ABSENCE_MS = 100_000;
 /** How long such an address waits for a crashed daemon. It is short, because a router without graceful restart has no route meanwhile. */
 export const ROUTED_CRASH_MS = 15_000;
-/** What a daemon that stops promises for its successor process while the cluster has a member of release 0.3.0. */
-export const RESTART_MS = 30_000;
-/** What that process promises once more, for its start. */
-export const START_MS = 60_000;
 /** The kernel may end a hold this much too late while no helper process runs. */
 export const KERNEL_DELAY_MS = 2_000;
 export const PROBE_MS = 300;

@@ -37,7 +37,7 @@ export class AnnouncedRestart {
   /** Call first when only the daemon stops. It never rejects. */
   async announce(): Promise<void> {
     const { id, isClustered } = this.thisMember;
-    if (!isClustered || !this.peers.gate.has('announcedRestarts') || !this.store.readNow(needsQuorum)) return;
+    if (!isClustered || !this.store.readNow(needsQuorum)) return;
     if (faultTolerance(this.store.log.status()) < 0) return;
     const reason = await recordAnnouncement(this.store, (tx) => beginRestart(tx, id));
     if (reason !== undefined) return this.log.warn({ reason }, 'could not tell the cluster that this daemon stops');

@@ -44,7 +44,6 @@ beforeEach(async () => {
   nowMs = performance.now();
   jest.spyOn(performance, 'now').mockImplementation(() => nowMs);
   const peers = {
-    gate: { has: () => true },
     others: () => nodesNow(store),
     isServing: () => isServing,
     isHostUp: () => false,

@@ -57,7 +57,6 @@ export class ColdStart {
 
   /** The leader calls this before it heals. @throws Fault `unavailable` */
   async recordAwaited(): Promise<void> {
-    if (!this.peers.gate.has('clusterShutdown')) return;
     this.observe();
     await this.recordRenewalLimits();
     for (const node of nodesNow(this.store)) {

@@ -12,7 +12,7 @@ import { replicationEntries } from '@incus/api/instances/replication-config.js';
 import { isFalse, quote } from '@incus/api/values/go-text.js';
 import { isHostDataDisk } from '@incus/api/server/stack.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
-import { groupOf, idsOf, moveGroupOf } from '../../projects/stacks/workload-groups.js';
+import { groupOf, idsOf } from '../../projects/stacks/workload-groups.js';
 import { mountsOf } from '../../projects/stacks/workloads.js';
 import { staysWithMember } from '../../instances/core/stays-with-member.js';
 import { isMeantToRun } from '../../instances/core/meant-to-run.js';
@@ -73,7 +73,7 @@ export function stuckCompanionOf(view: View, instance: InstanceRecord): string |
 /** Those that a failover moves while their member answers, in the order in which they start. */
 export function movingWith(view: View, group: FailoverGroup): InstanceRecord[] {
   const replicated = instancesOf(group);
-  const all = replicated.slice(0, 1).flatMap((first) => moveGroupOf(view, first));
+  const all = replicated.slice(0, 1).flatMap((first) => groupOf(view, first));
   const moving = all.filter((one) => !hasLocalRoot(view, one) || idsOf(replicated).includes(one.id));
   return moving.length > replicated.length ? moving : replicated;
 }

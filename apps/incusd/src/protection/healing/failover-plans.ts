@@ -237,8 +237,6 @@ export class FailoverPlans {
     const pool = this.peers.isReachable(node) ? stalledPoolOf(group, this.peers.presenceOf(node)?.stalled) : undefined;
     if (pool === undefined || found.member === '') return found;
     const stall = `Storage pool ${quote(pool)} of ${quote(node.name)} does not answer`;
-    if (!this.peers.gate.has('stalledPoolFailover'))
-      return noFailover('blocked', 'pool-stalled', `${stall}, and can be left only after the upgrade. Turn that server off`);
     if (found.status !== 'automatic' || globalConfigNow(this.store).bool(HEALS_STALLED_POOLS)) return found;
     return {
       ...found,

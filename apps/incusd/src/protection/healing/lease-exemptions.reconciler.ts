@@ -12,7 +12,6 @@ import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { mayLeaveMember } from '../../cluster/evacuation/movable-instances.js';
 import { Log } from '../../core/log.js';
 import { type Followed, OwnInstances } from '../../core/member/own-instances/own-instances.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { GuestLeases } from '../replication/core/guest-leases.js';
 import { StoreOf } from '../../core/store.port.js';
@@ -65,7 +64,6 @@ export class LeaseExemptionsReconciler {
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @PeersOf private readonly peers: Peers,
     @Inject(GuestLeases) private readonly leases: GuestLeases,
     @Inject(OwnInstances) private readonly instances: OwnInstances,
     @Log private readonly log: Log,
@@ -85,7 +83,7 @@ export class LeaseExemptionsReconciler {
 
   private get isNeeded(): boolean {
     const { id, isClustered } = this.thisMember;
-    return isClustered && this.peers.gate.has('losslessFailover') && this.store.readNow((view) => findLeaseMs(view, id)) !== undefined;
+    return isClustered && this.store.readNow((view) => findLeaseMs(view, id)) !== undefined;
   }
 
   private followIfNeeded(): void {

@@ -72,7 +72,6 @@ export class ManualFailover {
       demandMoves(view, caller, others);
       return { plan: own, group: all, owner: node, isLost: !isReachable || hasStalled, isStalled: hasStalled };
     });
-    if (isStalled) this.peers.gate.require('stalledPoolFailover', 'fail over from a stalled pool');
     const { instance } = plan;
     const choice = { member: member || undefined, isLost, obstacleOn: await this.failovers.askTargets([group], 'user') };
     const target = this.store.readNow((view) => this.failovers.choose(view, plan, group, choice).node);

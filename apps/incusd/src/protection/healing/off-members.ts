@@ -41,7 +41,6 @@ export class OffMembers {
   /** Safe to repeat. @throws Fault `conflict` while any member hears its daemon or its host */
   async mark(caller: Caller, name: string): Promise<void> {
     this.members.requireClustered();
-    this.peers.gate.require('clusterShutdown', 'mark a member as off');
     const node = await this.store.read((view) => getNode(view, name));
     if (node.state === 'pending') throw invalid(`Member ${quote(name)} has not finished joining`);
     await this.requireSilent(node);

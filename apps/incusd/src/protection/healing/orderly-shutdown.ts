@@ -45,7 +45,7 @@ export class OrderlyShutdown {
   /** Call first, while the cluster is most likely to have its quorum. It never rejects. @returns Whether it was recorded. */
   async announce(): Promise<boolean> {
     const { id, isClustered } = this.thisMember;
-    if (!isClustered || !this.peers.gate.has('losslessFailover')) return false;
+    if (!isClustered) return false;
     if (!this.store.readNow((view) => needsQuorum(view) || replicatedInstances(view, id).length > 0)) return false;
     const reason = await recordAnnouncement(this.store, (tx) => beginShutdown(tx, id));
     if (reason !== undefined) this.log.warn({ reason }, 'could not tell the cluster that this shutdown is no failure');

@@ -58,7 +58,7 @@ export class StalledLease {
     if (!isBehind || leader === undefined || this.lease.current?.state !== 'held') return;
     // The leader learns from the call that the guests still run. The second member stands in for a leader that hangs.
     const isLeader = (node: NodeRecord): number => Number(node.identity?.member === leader);
-    const able = this.peers.others().filter((node) => this.peers.isServing(node) && this.peers.gate.answers(node, 'confirmLease'));
+    const able = this.peers.others().filter((node) => this.peers.isServing(node));
     if (able.length > 0) await this.extendThrough(able.sort((a, b) => isLeader(b) - isLeader(a)).slice(0, 2));
   }
 

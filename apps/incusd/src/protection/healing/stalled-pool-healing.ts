@@ -8,7 +8,6 @@ import { STALLED_MS } from '@incus/drivers/host/lanes/lane.js';
 import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { Log } from '../../core/log.js';
 import { Loop } from '../../core/loop.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import type { StalledDisk } from '../../core/member/presence.js';
 import { rounds } from '../../core/member/rounds.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
@@ -41,7 +40,6 @@ export class StalledPoolHealing {
   constructor(
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @PeersOf private readonly peers: Peers,
     @Inject(StalledPoolFailovers) private readonly failovers: StalledPoolFailovers,
     @Log private readonly log: Log,
   ) {}
@@ -58,7 +56,7 @@ export class StalledPoolHealing {
   /** The threshold counts from the report of the stall. One file that hangs alone does not close a lane. */
   private lostPools(): StalledDisk[] {
     const closed = lanes.silent.filter(({ kind, isClosed }) => kind === 'pool' && isClosed);
-    if (closed.length === 0 || !this.thisMember.isClustered || !this.peers.gate.has('stalledPoolFailover')) return [];
+    if (closed.length === 0 || !this.thisMember.isClustered) return [];
     // Such a member could not complete its own fence, and the leader heals it as a whole.
     if (lanes.silent.some(({ kind }) => kind === 'system')) return [];
     const config = globalConfigNow(this.store);

@@ -20,8 +20,9 @@ import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js'
 import { VolumeTrees } from '../replication/core/volume-trees.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../core/store.port.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { SLICE, SlicedRead, slicesOf } from '../../core/sliced-read.js';
+
+const DATA_ADVICE = 'Put its data there, use a volume, or set source.backup=false to start with an empty directory';
 
 /** A start would create its directory empty, and the user has not said that its content may be lost. */
 const needsContent = (disk: ConfigMap): boolean =>
@@ -59,7 +60,6 @@ export class StartObstacles {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(DriverFactsService) private readonly drivers: DriverFactsService,
-    @PeersOf private readonly peers: Peers,
   ) {}
 
   /** @param onlyData Only directories that a start would create empty count. @returns By ID, for the instances that would not start. */
@@ -75,12 +75,6 @@ export class StartObstacles {
     return found;
   }
 
-  private get advice(): string {
-    return this.peers.gate.has('stackData')
-      ? 'Put its data there, use a volume, or set source.backup=false to start with an empty directory'
-      : 'Put its data there, or use a volume';
-  }
-
   private async obstacleOf(read: SlicedRead, instance: InstanceRecord): Promise<string | undefined> {
     for (const { type, pool } of Object.values(instance.expandedDevices)) if (type === 'disk' && pool) this.mounts.usable(pool);
     await this.drivers.requireType(instance.type);
@@ -93,7 +87,7 @@ export class StartObstacles {
     for (const [name, device] of Object.entries(expandedDevices)) {
       const path = onlyData && !needsContent(device) ? undefined : hostPathOf(device);
       if (path === undefined || !(await unlessLate(path, isMissing))) continue;
-      return `It lacks ${quote(path)}, which the device ${quote(name)} needs${needsContent(device) ? `. ${this.advice}` : ''}`;
+      return `It lacks ${quote(path)}, which the device ${quote(name)} needs${needsContent(device) ? `. ${DATA_ADVICE}` : ''}`;
     }
     return undefined;
   }

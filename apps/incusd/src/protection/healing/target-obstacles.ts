@@ -69,8 +69,6 @@ export class TargetObstacles {
   /** As {@link on}, without the records. */
   async answers(target: NodeRecord, questions: readonly Question[], asker: Asker): Promise<Readonly<Record<string, string>>> {
     const onlyData = asker === 'user';
-    // Release 0.3.0 ignores `only_data`, and has no option that accepts an empty directory.
-    if (onlyData && !this.peers.gate.has('stackData')) return {};
     const asked = questions.filter((one) => (onlyData ? one.createsDirectories : asker !== 'tenant' || !one.needsHostPaths));
     const found: Record<string, string> = {};
     let answered = 0;
@@ -88,7 +86,6 @@ export class TargetObstacles {
 
   private async ask(target: NodeRecord, ids: number[], onlyData: boolean): Promise<Readonly<Record<string, string>>> {
     if (target.id === this.thisMember.id) return this.own.of(ids, onlyData);
-    if (!this.peers.gate.answers(target, 'startObstacles')) return {};
     if (!this.peers.isReachable(target)) throw new Fault('unavailable', 'It cannot be reached');
     return this.peers.call(target, 'startObstacles', { ids, only_data: onlyData }, { timeoutMs: ANSWER_MS });
   }

@@ -55,10 +55,8 @@ export class SetupPlanner {
   async plan(caller: Caller, post: ProtectionPost): Promise<SetupPlan> {
     const problem = problemOf(post);
     if (problem !== undefined) throw invalid(problem);
-    this.peers.gate.require('protectionSetup', `${post.action} protection`);
     const stack = await this.store.read((view) => namedStack(view, caller, post));
-    if (stack !== undefined) this.peers.gate.require('stackPolicy', 'protect a stack by its name');
-    else if (post.service || post.repository || post.schedule || post.no_backups)
+    if (stack === undefined && (post.service || post.repository || post.schedule || post.no_backups))
       throw invalid('A service and backups need the name of a stack');
     const instances = await this.store.read((view) => {
       const named = (stack === undefined ? post.instances : namesOf(stack, post)).map((name) => editable(view, caller, name));

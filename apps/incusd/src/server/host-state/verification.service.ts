@@ -28,7 +28,7 @@ export class VerificationService {
     // A replica that lags would report the latest changes as differences.
     await this.store.read(() => undefined);
     const nodes = nodesNow(this.store).filter(({ state }) => state !== 'pending');
-    const ofShared = nodes.find((node) => !isWitness(node) && this.peers.isReachable(node) && this.canVerify(node));
+    const ofShared = nodes.find((node) => !isWitness(node) && this.peers.isReachable(node));
     const answers = await Promise.all(
       nodes.map(async (node) => {
         const member = this.thisMember.isClustered ? node.name : '';
@@ -50,14 +50,9 @@ export class VerificationService {
     return this.own.run(order, signal);
   }
 
-  private canVerify(node: NodeRecord): boolean {
-    return node.id === this.thisMember.id || this.peers.gate.answers(node, 'verify');
-  }
-
   private async ask(caller: Caller, node: NodeRecord, order: Parameters<MemberVerification['run']>[0]): Promise<readonly Difference[]> {
     if (node.id === this.thisMember.id) return this.own.run(order, caller.signal);
     if (!this.peers.isReachable(node)) throw new Error('The member is offline');
-    if (!this.canVerify(node)) throw new Error('The member runs an older release');
     return this.peers.call(node, 'verify', order, { timeoutMs: MEMBER_MS });
   }
 }

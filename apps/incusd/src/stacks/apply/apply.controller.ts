@@ -6,7 +6,6 @@ import type { Caller } from '../../core/access/caller.js';
 import { accepted, type Reply, sync } from '../../core/http/reply.js';
 import { CallerOf, Json } from '../../core/http/request.js';
 import { StoreOf } from '../../core/store.port.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { ApplyPlanner } from './apply-planner.js';
 import { isCompose } from '../../projects/stacks/stack-objects.js';
 import { Applier } from './applier.js';
@@ -20,7 +19,6 @@ export class ApplyController {
     @StoreOf private readonly store: Store,
     @Inject(ApplyPlanner) private readonly planner: ApplyPlanner,
     @Inject(Applier) private readonly applier: Applier,
-    @PeersOf private readonly peers: Peers,
     @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
@@ -36,9 +34,6 @@ export class ApplyController {
 
   @Post('x-apply')
   async apply(@CallerOf caller: Caller, @Json(ApplyRunPostSchema) post: ApplyRunPost): Promise<Reply> {
-    if (post.source) this.peers.gate.require('stackSources', 'store the files of a stack');
-    if (post.recreate?.length || post.no_rollback || post.wait_timeout)
-      this.peers.gate.require('applyUpdates', 'use recreate, no_rollback or wait_timeout');
     return accepted(await this.applier.begin(caller, post));
   }
 }

@@ -88,13 +88,11 @@ export class PlannedTraffic {
     });
   }
 
-  /** A member of an older release cannot say. */
   private async ask(node: NodeRecord, planned: readonly Planned[]): Promise<readonly string[]> {
     const needs = planned.map(({ owner, flows }) => ({ owner, flows }));
     if (needs.length === 0) return [];
     try {
       if (node.id === this.thisMember.id) return await this.judgeHere(needs);
-      if (!this.peers.gate.answers(node, 'blockedTraffic')) return [];
       return await this.peers.call(node, 'blockedTraffic', { needs }, { timeoutMs: ANSWER_MS });
     } catch (error) {
       const host = this.thisMember.isClustered ? `member ${quote(node.name)}` : 'the host';

@@ -71,7 +71,6 @@ export class StorageBucketsService {
       const put = change(renderBucket(bucket, ''));
       this.mounts.usable(bucket.pool);
       requireShortLists([put.config], [bucket.config]);
-      this.creation.requireKnownKeys(put.config);
       validateChanges(put.config, bucket.config, (config) => this.storages.of(bucket.pool).validate({ ...bucket, config }));
       admitBucket(view, { ...bucket, config: put.config }, bucket);
       return { bucket, put };

@@ -4,7 +4,6 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { listStoragePools, memberId, type StoragePoolRecord } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
-import { STORAGE_DRIVERS } from '@incus/drivers/storage/registry.js';
 import { Settings } from '../../core/config/settings.js';
 import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
@@ -32,10 +31,6 @@ export class KnownPools {
 
   requireKnownToMembers(config: ConfigMap, before: ConfigMap): void {
     this.peers.gate.requireSettings(before, config);
-  }
-
-  requireDriverKnownToMembers(driver: string): void {
-    if (STORAGE_DRIVERS.get(driver)?.remote === true) this.peers.gate.require('sharedStorage', `create a pool of the driver ${driver}`);
   }
 
   /** @param onChange Called when pools or members may have changed. */
@@ -70,11 +65,6 @@ export class KnownPools {
     const { name, driver, config } = pool;
     const sharing = new SharedPool(name, this.store, this.thisMember, this.peers);
     return { name, driver, config, path, member: `${this.thisMember.id}`, deviceNodes: this.deviceNodes, storedVolume, sharing };
-  }
-
-  /** Whether every member can mount volumes from a directory that only root may pass. */
-  get hasPrivateVolumes(): boolean {
-    return this.peers.gate.has('privateVolumes');
   }
 
   /** This member's key in the database. */

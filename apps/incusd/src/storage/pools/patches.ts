@@ -2,10 +2,8 @@ import { Injectable } from '@nestjs/common';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { repairVolumeSnapshots } from '@incus/db/repositories/instances/instance-descriptions.repository.js';
 import { keepFirstLayout, listVmsOfFirstLayout } from '@incus/db/repositories/instances/vm-hardware.repository.js';
-import { watchSchema } from '@incus/db/store/schema-watch.js';
 import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../../core/clock.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { Log } from '../../core/log.js';
 import { LocalStoreOf, StoreOf } from '../../core/store.port.js';
@@ -22,30 +20,16 @@ export class Patches {
     storage_missing_snapshot_records: () => this.repairSnapshots(),
     x_vm_hardware: () => this.keepVmLayouts(),
   };
-  private unwatch: (() => void) | undefined;
 
   constructor(
     @StoreOf private readonly store: Store,
     @LocalStoreOf private readonly local: LocalStore,
     @ThisMemberOf private readonly thisMember: ThisMember,
-    @PeersOf private readonly peers: Peers,
     @Log private readonly log: Log,
   ) {}
 
-  start(): Promise<void> {
-    // A watcher is called in the middle of a batch of commits.
-    this.unwatch ??= watchSchema(this.store, () => queueMicrotask(() => void this.applyPending()));
-    return this.applyPending();
-  }
-
-  stop(): void {
-    this.unwatch?.();
-  }
-
-  private async applyPending(): Promise<void> {
+  async start(): Promise<void> {
     for (const name of this.local.pendingPatches()) {
-      // Until the schema step, more VMs boot with the first layout, here or on a member that they come from.
-      if (name === 'x_vm_hardware' && !this.peers.gate.has('vmHardware')) continue;
       try {
         await this.repairs[name]?.();
         this.local.patchApplied(name, clock.nowMs());

@@ -35,7 +35,6 @@ export function checkNewPool(mounts: PoolMounts, post: StoragePoolsPost): void {
   for (const own of [{}, ...Object.values(post.x_member_config ?? {})]) requireShortLists([post.config, own]);
   for (const config of [post.config, ...Object.values(post.x_member_config ?? {})]) requireUsableDiskSizes(config);
   mounts.requireKnownToMembers(post.config);
-  mounts.requireDriverKnownToMembers(post.driver);
 }
 
 /** @returns What to store. @throws Fault `invalid` */

@@ -39,8 +39,6 @@ export class PoolMounts {
   readonly silentServers = new SilentServers((pool) => this.answerOf(pool));
   /** Why pools cannot be used here, by name. */
   private readonly unavailable = new Map<string, string>();
-  /** The pools whose custom volumes were closed to the host's users since they were mounted. */
-  private readonly closed = new Set<string>();
   /** The pools whose mount has begun and not ended. */
   private readonly mounting = new Set<string>();
   private onMounted = (_pool: string): void => undefined;
@@ -128,14 +126,11 @@ export class PoolMounts {
     if (pool === undefined) return;
     this.warnings.resolve({ kind: 'storagePoolUnavailable', entity: { type: 'storagePool', id: pool.id } });
     if (!this.settings.fake && holdsVolumes(pool)) void this.tryIdmappedMounts(pool);
-    this.closed.delete(name);
     this.closeVolumes(pool);
   }
 
-  /** At the mount, or at the first use after an upgrade is finalized. */
   private closeVolumes(pool: StoragePoolRecord): void {
-    if (this.settings.fake || this.closed.has(pool.name) || !holdsVolumes(pool) || !this.known.hasPrivateVolumes) return;
-    this.closed.add(pool.name);
+    if (this.settings.fake || !holdsVolumes(pool)) return;
     closeCustomVolumes(this.specOf(pool)).catch((err: unknown) =>
       this.log.error({ err, pool: pool.name }, "could not close the custom volumes to the host's users"),
     );
@@ -176,7 +171,6 @@ export class PoolMounts {
         reason: this.unavailable.get(name) ?? pool.status,
       });
     }
-    this.closeVolumes(pool);
     return { driver, spec: this.specOf(pool) };
   }
 
@@ -201,11 +195,6 @@ export class PoolMounts {
   /** Every member has to know the keys that are new in the configuration of a pool or volume. @throws Fault `invalid` */
   requireKnownToMembers(config: ConfigMap, before: ConfigMap = {}): void {
     this.known.requireKnownToMembers(config, before);
-  }
-
-  /** @throws Fault `invalid` while an upgrade is not finished */
-  requireDriverKnownToMembers(driver: string): void {
-    this.known.requireDriverKnownToMembers(driver);
   }
 
   /** This member's key in the database. */

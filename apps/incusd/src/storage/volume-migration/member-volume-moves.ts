@@ -1,6 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, faultFrom, invalid } from '@incus/base/fault.js';
-import { coded } from '@incus/base/standard-refusal.js';
 import type { Operation as OperationRecord } from '@incus/api/server/operation.js';
 import type { StorageVolumePost, StorageVolumesPost } from '@incus/api/storage/storage-volume.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -8,7 +7,6 @@ import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { deleteVolumeSnapshot, listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import { type StorageVolumeRecord, updateStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import { customVolumeUsers } from '@incus/db/repositories/storage/volume-users.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { ChangeEffect, ChangePlan } from '@incus/api/server/change-plan.js';
 import { demandInProject } from '../../core/access/authorizer.js';
@@ -23,7 +21,7 @@ import { addressOf, type NamedVolume, requireCustom } from '../core/volume-names
 import { volumeEvent } from '../custom-volumes/custom-volumes.js';
 import { type VolumeMovePlan, VolumeMovePlanner } from '../volume-copies/volume-move-planner.js';
 import { VolumeMoveService } from '../volume-copies/volume-move.service.js';
-import { MemberVolumeCopies, pathOf, type Source } from './member-volume-copies.js';
+import { MemberVolumeCopies, type Source } from './member-volume-copies.js';
 import type { IncomingMove } from './volume-sink.service.js';
 
 /** Moves a custom volume to a member. One transaction gives that member the volume's row, so the volume keeps its ID and its users. */
@@ -91,31 +89,23 @@ export class MemberVolumeMoves {
     return () => this.peers.ended(node, begun, caller);
   }
 
-  private plan(caller: Caller, { volume, node }: Source, post: StorageVolumePost): Promise<VolumeMovePlan> {
-    if (post.project) this.peers.gate.require('wholeChanges', 'change the member and the project of a volume in one request');
-    else demandInProject(caller, 'can_create_storage_volumes', volume.project);
+  private plan(caller: Caller, { volume }: Source, post: StorageVolumePost): Promise<VolumeMovePlan> {
+    if (!post.project) demandInProject(caller, 'can_create_storage_volumes', volume.project);
     return this.store.read((view) => {
       requireMovable(view, volume);
-      if (!this.peers.gate.hasOn(node, 'wholeChanges') && customVolumeUsers(view, volume).length > 0)
-        throw invalid(
-          `Volume ${quote(volume.name)} is still in use. Detach it, or upgrade member ${quote(node.name)} first`,
-          coded('in-use'),
-        );
       return this.planner.planTo(view, caller, volume, post);
     });
   }
 
-  /** A member of release 0.2.0 can only send a copy, and then delete the volume. */
   private async take(caller: Caller, source: Source, plan: VolumeMovePlan, post: StorageVolumePost): Promise<void> {
     const { volume, node } = source;
-    const move = this.peers.gate.hasOn(node, 'wholeChanges') ? this.incoming(caller, plan, post.volume_only) : undefined;
+    const move = this.incoming(caller, plan, post.volume_only);
     const whole = { ...post.source, name: volume.name, volume_only: post.volume_only, refresh: false };
     const copy: StorageVolumesPost = { name: plan.to.name, type: 'custom', content_type: '', config: {}, description: '', source: whole };
     const { arrival, sourceEnded } = await this.copies.pull(caller, source, plan.to.pool, copy, move);
     await arrival.done;
     if (arrival.failure !== undefined) throw faultFrom(`Failed to move volume ${quote(volume.name)}`, arrival.failure);
-    const removal = move === undefined ? this.peers.ask(node, { method: 'DELETE', path: pathOf(source) }, caller) : sourceEnded();
-    await removal.catch((error: unknown) => {
+    await sourceEnded().catch((error: unknown) => {
       throw faultFrom(`Volume ${quote(volume.name)} has arrived, but member ${quote(node.name)} still has its former data`, error);
     });
   }

@@ -2,7 +2,6 @@ import { Inject, Injectable } from '@nestjs/common';
 import { EVERYDAY, Fault, invalid, messageOf } from '@incus/base/fault.js';
 import type { TaskPlan } from '@incus/api/server/task.js';
 import { type Caller, DEFAULT_PROJECT } from '../../core/access/caller.js';
-import { type Peers, PeersOf } from '../../core/member/peers.js';
 import type { Operation } from '../../core/operations/operation.js';
 import type { WorkflowKind } from '../../core/workflows/workflow-kind.js';
 import { Workflows } from '../../core/workflows/workflows.js';
@@ -37,11 +36,9 @@ export class TaskRunner {
   constructor(
     @Inject(Workflows) private readonly workflows: Workflows,
     @Inject(StackOperations) private readonly runs: StackOperations,
-    @PeersOf private readonly peers: Peers,
   ) {}
 
   async plan(caller: Caller, planner: TaskPlanner): Promise<TaskPlan> {
-    this.peers.gate.require('tasks', 'empty a pool or retire a member');
     const { steps, notes, obstacles } = await planner(caller);
     return { steps: steps.flatMap(({ lines }) => lines), notes, obstacles };
   }

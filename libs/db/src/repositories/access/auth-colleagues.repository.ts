@@ -1,6 +1,5 @@
 /** Users `user/NAME` with whom a project was shared, and their own ways in (decision 147). */
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
 import { type Holder, HOLDER_TABLES } from './auth-holders.js';
 
 export interface Colleague {
@@ -14,7 +13,7 @@ export type ColleagueClient = { readonly certificateId: number } | { readonly to
 const WITH_CLIENTS = 'auth_colleagues u JOIN auth_colleagues_clients k ON k.colleague_id = u.id';
 
 function select(view: View, rest: string, ...values: readonly (string | number)[]): Colleague[] {
-  return hasTable(view, 'auth_colleagues') ? view.all<Colleague>(`SELECT u.id, u.name FROM ${rest} ORDER BY u.name`, ...values) : [];
+  return view.all<Colleague>(`SELECT u.id, u.name FROM ${rest} ORDER BY u.name`, ...values);
 }
 
 export const listColleagues = (view: View): Colleague[] => select(view, 'auth_colleagues u');
@@ -55,7 +54,6 @@ export function addColleagueClient(tx: Tx, { id }: Colleague, client: ColleagueC
 
 /** The names of the owners, by the fingerprints of their certificates. */
 export function certificateOwners(view: View): ReadonlyMap<string, string> {
-  if (!hasTable(view, 'auth_colleagues')) return new Map();
   const sql = `SELECT c.fingerprint, u.name FROM ${WITH_CLIENTS} JOIN certificates c ON c.id = k.certificate_id ORDER BY k.id`;
   return new Map(view.all<{ fingerprint: string; name: string }>(sql).map(({ fingerprint, name }) => [fingerprint, name]));
 }

@@ -1,6 +1,5 @@
 import type { SqlValue } from '../../sqlite/connection.js';
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
 
 /** The identity that a login, login link or passkey belongs to. */
 export interface Holder {
@@ -21,8 +20,6 @@ export const holderValues = ({ kind, holder, certificateId }: Holder): SqlValue[
 export const HAS_ITS_CERTIFICATE =
   '(certificate_id IS NULL OR holder = (SELECT c.fingerprint FROM certificates c WHERE c.id = certificate_id))';
 
-const hasFormerUsers = (view: View): boolean => hasTable(view, 'auth_former_users');
-
 /**
  * A user exists while a group lists it. A later user of the same name inherits no login, link, passkey or operation.
  * @param names Of the users that a group has just listed.
@@ -31,7 +28,7 @@ export function forgetUsersWithoutGroup(tx: Tx, names: readonly string[]): void 
   if (names.length === 0) return;
   for (const table of HOLDER_TABLES)
     tx.run(`DELETE FROM ${table} WHERE kind = 'user' AND holder NOT IN (SELECT name FROM auth_groups_members WHERE kind = 'user')`);
-  for (const name of hasFormerUsers(tx) ? names : []) {
+  for (const name of names) {
     if (tx.get("SELECT 1 FROM auth_groups_members WHERE kind = 'user' AND name = ?", name) !== undefined) continue;
     if (departuresOf(tx, name) === 0) tx.run('INSERT INTO auth_former_users (name, departures) VALUES (?, 1)', name);
     else tx.run('UPDATE auth_former_users SET departures = departures + 1 WHERE name = ?', name);
@@ -40,6 +37,4 @@ export function forgetUsersWithoutGroup(tx: Tx, names: readonly string[]): void 
 
 /** How many former users had this name. */
 export const departuresOf = (view: View, name: string): number =>
-  hasFormerUsers(view)
-    ? (view.get<{ departures: number }>('SELECT departures FROM auth_former_users WHERE name = ?', name)?.departures ?? 0)
-    : 0;
+  view.get<{ departures: number }>('SELECT departures FROM auth_former_users WHERE name = ?', name)?.departures ?? 0;

@@ -3,7 +3,6 @@ import { invalid } from '@incus/base/fault.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { formatByteSizeIec, parseByteSize } from '@incus/api/values/units.js';
-import { schemaVersion } from '../../migrations/migrate.js';
 import type { CapturedChange } from '../../store/capture.js';
 import type { AnnouncedEvent, OutcomeCheck, View } from '../../store/store.types.js';
 import { findProject, type ProjectRecord } from '../projects/projects.repository.js';
@@ -11,8 +10,6 @@ import { findProject, type ProjectRecord } from '../projects/projects.repository
 const KIB = 1024;
 /** For a restricted project without the key. */
 const DEFAULT_BYTES = { base: 8192 * KIB, perInstance: 512 * KIB };
-/** Before it, nobody could raise that default. */
-const KEY_SCHEMA = 24;
 /** Scheduled snapshots, and small edits such as the removal of a protection, work up to this multiple of the limit. */
 const TOLERATED = { factor: 4, editBytes: 256 };
 /** For the numbers in a row, and its entries in indexes. */
@@ -23,7 +20,7 @@ const UNMEASURED_BYTES_MAX = 128 * KIB;
 /** Undefined: no limit. */
 export function databaseLimitOf(view: View, { id, config }: Pick<ProjectRecord, 'id' | 'config'>): number | undefined {
   if (config['limits.database']) return parseByteSize(config['limits.database']);
-  if (!isRestrictedProject(config) || schemaVersion(view) < KEY_SCHEMA) return undefined;
+  if (!isRestrictedProject(config)) return undefined;
   const instances = view.get<{ count: number }>('SELECT count(*) AS count FROM instances WHERE project_id = ?', id)?.count ?? 0;
   return DEFAULT_BYTES.base + instances * DEFAULT_BYTES.perInstance;
 }

@@ -1,8 +1,6 @@
 import { selectServicesWith } from '../stacks/stack-policy.repository.js';
 import type { Tx, View } from '../../store/store.js';
-import { hasBackupTables } from './backup-repositories.repository.js';
 import { IS_SHARED } from '../storage/storage-volume-rows.js';
-import { hasTable } from '../core/has-table.js';
 
 /** `instance`, `volume` and `bucket` back up an object, and `drill` tests the backup of an instance; the others belong to the repository. */
 export type BackupJobKind = 'instance' | 'volume' | 'bucket' | 'drill' | 'server' | 'prune' | 'verify';
@@ -44,11 +42,8 @@ export const OWNERS = {
 const ownerOf = ({ kind }: BackupJobKey): typeof OF_INSTANCE | undefined =>
   (OWNERS as Partial<Record<BackupJobKind, typeof OF_INSTANCE>>)[kind];
 
-/** False while the cluster has members of release 0.2.0. It also stands for `backup_records`, and for the jobs of buckets. */
-export const hasSeriesTable = (view: View): boolean => hasTable(view, 'backup_series');
-
-const select = (view: View): string => `SELECT repository_id AS repositoryId, kind,
-  COALESCE(instance_id, storage_volume_id, ${hasSeriesTable(view) ? 'storage_bucket_id, ' : ''}0) AS objectId,
+const SELECT = `SELECT repository_id AS repositoryId, kind,
+  COALESCE(instance_id, storage_volume_id, storage_bucket_id, 0) AS objectId,
   covered_until AS coveredUntil, runner_id AS runnerId, started_at AS startedAt, succeeded_at AS succeededAt, failed_at AS failedAt, error,
   backup FROM backup_jobs`;
 
@@ -58,31 +53,28 @@ const columnOf = (key: BackupJobKey): string => (ownerOf(key) ?? OF_INSTANCE).co
 const ofKey = (key: BackupJobKey): string => `+repository_id = ? AND kind = ? AND ${columnOf(key)} IS ?`;
 const valuesOf = (key: BackupJobKey) => [key.repositoryId, key.kind, ownerOf(key) === undefined ? null : key.objectId] as const;
 
-export const listBackupJobs = (view: View): BackupJobRecord[] =>
-  hasBackupTables(view) ? view.all<BackupJobRecord>(`${select(view)} ORDER BY id`) : [];
+export const listBackupJobs = (view: View): BackupJobRecord[] => view.all<BackupJobRecord>(`${SELECT} ORDER BY id`);
 
 /** For each repository, the ID of its latest backup of the control plane. */
 export function latestServerBackups(view: View): string[] {
-  if (!hasBackupTables(view)) return [];
-  const jobs = view.all<BackupJobRecord>(`${select(view)} WHERE instance_id IS NULL AND kind = 'server' ORDER BY +id`);
+  const jobs = view.all<BackupJobRecord>(`${SELECT} WHERE instance_id IS NULL AND kind = 'server' ORDER BY +id`);
   return jobs.map(({ backup }) => backup ?? '');
 }
 
 export const hasBeenBackedUp = (view: View, kind: 'instance' | 'volume', id: number): boolean =>
-  hasBackupTables(view) &&
   view.get(`SELECT 1 FROM backup_jobs WHERE ${OWNERS[kind].column} = ? AND kind = ? AND succeeded_at IS NOT NULL`, id, kind) !== undefined;
 
 export const hasBackupJob = (view: View, instanceId: number): boolean =>
-  hasBackupTables(view) && view.get('SELECT 1 FROM backup_jobs WHERE instance_id = ?', instanceId) !== undefined;
+  view.get('SELECT 1 FROM backup_jobs WHERE instance_id = ?', instanceId) !== undefined;
 
 export const listJobsOfInstance = (view: View, instanceId: number): BackupJobRecord[] =>
-  view.all<BackupJobRecord>(`${select(view)} WHERE instance_id = ? ORDER BY id`, instanceId);
+  view.all<BackupJobRecord>(`${SELECT} WHERE instance_id = ? ORDER BY id`, instanceId);
 
 export const listJobsOfRunner = (view: View, nodeId: number): BackupJobRecord[] =>
-  hasBackupTables(view) ? view.all<BackupJobRecord>(`${select(view)} WHERE runner_id = ? ORDER BY id`, nodeId) : [];
+  view.all<BackupJobRecord>(`${SELECT} WHERE runner_id = ? ORDER BY id`, nodeId);
 
 export const findBackupJob = (view: View, key: BackupJobKey): BackupJobRecord | undefined =>
-  view.get<BackupJobRecord>(`${select(view)} WHERE ${ofKey(key)}`, ...valuesOf(key));
+  view.get<BackupJobRecord>(`${SELECT} WHERE ${ofKey(key)}`, ...valuesOf(key));
 
 /** Adds the job unless it exists, or its repository or object is gone. */
 export function ensureBackupJob(tx: Tx, key: BackupJobKey, now: string): BackupJobRecord | undefined {
@@ -109,24 +101,23 @@ const KEYS = "key IN ('backups.repository', 'backups.schedule', 'backups.drill.s
 
 const sortedIds = (view: View, sql: string): number[] => view.all<{ id: number }>(`${sql} ORDER BY 1`).map(({ id }) => id);
 
-const orWithJob = (view: View, column: string): string =>
-  hasBackupTables(view) ? `UNION SELECT ${column} FROM backup_jobs WHERE ${column} IS NOT NULL` : '';
+const orWithJob = (column: string): string => `UNION SELECT ${column} FROM backup_jobs WHERE ${column} IS NOT NULL`;
 
 /** The instances, custom volumes and buckets that have a job, or may have a key for backups. */
 export function backedUpIds(view: View): Readonly<Record<'instances' | 'volumes' | 'buckets', number[]>> {
   const instances = `SELECT instance_id AS id FROM instances_config WHERE ${KEYS} UNION SELECT instance_id FROM instances_profiles
     WHERE profile_id IN (SELECT profile_id FROM profiles_config WHERE ${KEYS})
-    UNION ${selectServicesWith(view, KEYS)} ${orWithJob(view, 'instance_id')}`;
+    UNION ${selectServicesWith(KEYS)} ${orWithJob('instance_id')}`;
   return { instances: sortedIds(view, instances), ...backedUpInPools(view) };
 }
 
 /** The same without the instances. */
 export function backedUpInPools(view: View): Readonly<Record<'volumes' | 'buckets', number[]>> {
   const of = (table: string, column: string): number[] =>
-    sortedIds(view, `SELECT DISTINCT ${column} AS id FROM ${table} WHERE ${KEYS} ${orWithJob(view, column)}`);
+    sortedIds(view, `SELECT DISTINCT ${column} AS id FROM ${table} WHERE ${KEYS} ${orWithJob(column)}`);
   return {
     volumes: of('storage_volumes_config', 'storage_volume_id'),
-    buckets: hasSeriesTable(view) ? of('storage_buckets_config', 'storage_bucket_id') : [],
+    buckets: of('storage_buckets_config', 'storage_bucket_id'),
   };
 }
 
@@ -136,16 +127,16 @@ export type Holders = readonly (number | null)[];
 /** As {@link backedUpIds}, for the objects of some members. It reads no rows of the others' instances. */
 export function backedUpIdsOf(view: View, holders: Holders): ReturnType<typeof backedUpIds> {
   const ids = (table: string, column: string, condition: string, more = ''): number[] => {
-    const job = hasBackupTables(view) ? `OR EXISTS (SELECT 1 FROM backup_jobs WHERE ${column} = o.id)` : '';
+    const job = `OR EXISTS (SELECT 1 FROM backup_jobs WHERE ${column} = o.id)`;
     const sql = `SELECT o.id FROM json_each(?) holder CROSS JOIN ${table} o ON o.node_id IS holder.value
       WHERE ${condition} AND (EXISTS (SELECT 1 FROM ${table}_config WHERE ${column} = o.id AND ${KEYS}) ${more} ${job}) ORDER BY 1`;
     return view.all<{ id: number }>(sql, JSON.stringify(holders)).map(({ id }) => id);
   };
   const ofProfiles = `OR EXISTS (SELECT 1 FROM instances_profiles u CROSS JOIN profiles_config USING (profile_id) WHERE u.instance_id = o.id AND ${KEYS})`;
   return {
-    instances: ids('instances', 'instance_id', '1', `${ofProfiles} OR EXISTS (${selectServicesWith(view, KEYS, 'o.id')})`),
+    instances: ids('instances', 'instance_id', '1', `${ofProfiles} OR EXISTS (${selectServicesWith(KEYS, 'o.id')})`),
     volumes: ids('storage_volumes', 'storage_volume_id', 'o.type = 2'),
-    buckets: hasSeriesTable(view) ? ids('storage_buckets', 'storage_bucket_id', '1') : [],
+    buckets: ids('storage_buckets', 'storage_bucket_id', '1'),
   };
 }
 
@@ -156,5 +147,5 @@ export function backedUpOn(view: View, nodeId: number): Readonly<Record<'volumes
     CROSS JOIN storage_pools sp ON sp.id = v.storage_pool_id WHERE ${KEYS} AND (IFNULL(v.node_id = ?, 1) OR ${IS_SHARED})`;
   const buckets = `SELECT DISTINCT b.id FROM storage_buckets_config CROSS JOIN storage_buckets b ON b.id = storage_bucket_id
     WHERE ${KEYS} AND IFNULL(b.node_id = ?, 1)`;
-  return { volumes: ids(volumes), buckets: hasSeriesTable(view) ? ids(buckets) : [] };
+  return { volumes: ids(volumes), buckets: ids(buckets) };
 }

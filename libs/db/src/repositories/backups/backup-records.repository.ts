@@ -1,7 +1,7 @@
 /** The backups that this cluster has made and not removed. They are no catalog: the repository is. */
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../../store/store.js';
-import { findSeries, hasSeriesTable, type SeriesKey } from './backup-series.repository.js';
+import { findSeries, type SeriesKey } from './backup-series.repository.js';
 
 export interface BackupRecord {
   /** The first 8 digits of its ID. */
@@ -14,19 +14,16 @@ export interface BackupRecord {
 export const shortBackupId = (id: string): string => id.slice(0, 8);
 
 export const listBackupRecords = (view: View, repositoryId: number): BackupRecord[] =>
-  hasSeriesTable(view)
-    ? view.all('SELECT backup, subject, created_at AS createdAt FROM backup_records WHERE repository_id = ? ORDER BY id', repositoryId)
-    : [];
+  view.all('SELECT backup, subject, created_at AS createdAt FROM backup_records WHERE repository_id = ? ORDER BY id', repositoryId);
 
 export function insertBackupRecord(tx: Tx, repositoryId: number, series: string, { backup, subject, createdAt }: BackupRecord): void {
-  if (!hasSeriesTable(tx) || tx.get('SELECT 1 FROM backup_repositories WHERE id = ?', repositoryId) === undefined) return;
+  if (tx.get('SELECT 1 FROM backup_repositories WHERE id = ?', repositoryId) === undefined) return;
   deleteBackupRecords(tx, repositoryId, [backup]);
   const sql = 'INSERT INTO backup_records (id, repository_id, backup, subject, created_at, series) VALUES (?, ?, ?, ?, ?, ?)';
   tx.run(sql, tx.nextId('backup_records'), repositoryId, shortBackupId(backup), subject, createdAt, series);
 }
 
 export function deleteBackupRecords(tx: Tx, repositoryId: number, ids: readonly string[]): void {
-  if (!hasSeriesTable(tx)) return;
   for (const id of ids) tx.run('DELETE FROM backup_records WHERE repository_id = ? AND backup = ?', repositoryId, shortBackupId(id));
 }
 
@@ -39,7 +36,6 @@ export function recordFinalKeep(tx: Tx, key: SeriesKey, readConfig: () => Config
 
 /** The `backups.keep` with which the object of a series was deleted. Undefined: unknown. */
 export function finalKeepOf(view: View, series: string): string | undefined {
-  if (!hasSeriesTable(view)) return undefined;
   const sql = 'SELECT final_keep AS keep FROM backup_records WHERE series = ? ORDER BY id DESC LIMIT 1';
   return view.get<{ keep: string | null }>(sql, series)?.keep ?? undefined;
 }

@@ -3,7 +3,6 @@ import type { RecoveredSettings } from '@incus/api/storage/backup-recovery.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../../store/store.js';
 import type { GroupRole } from '../access/auth-groups.repository.js';
-import { hasBackupTables } from './backup-repositories.repository.js';
 import type { NodeContent } from '../cluster/nodes.repository.js';
 import { hasBucketTables } from '../storage/storage-bucket-rows.js';
 
@@ -65,8 +64,7 @@ export const isLostObject = (one: Item): one is Item<LostObject> => one.kind !==
 
 const item = ({ id, state, content }: Row): Item => ({ ...(JSON.parse(content) as RecoveryContent), id, state });
 
-export const isRecovering = (view: View): boolean =>
-  hasBackupTables(view) && view.get('SELECT 1 FROM backup_recovery LIMIT 1') !== undefined;
+export const isRecovering = (view: View): boolean => view.get('SELECT 1 FROM backup_recovery LIMIT 1') !== undefined;
 
 export const listRecoveryItems = (view: View): Item[] => view.all<Row>('SELECT * FROM backup_recovery ORDER BY id').map(item);
 

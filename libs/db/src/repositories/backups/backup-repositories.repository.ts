@@ -6,7 +6,6 @@ import { repositoryAllowed } from '@incus/api/projects/project-restrictions.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
 import { findProject } from '../projects/projects.repository.js';
 
 /** What a verification found wrong. */
@@ -39,11 +38,8 @@ const recordOf = (row: Row): BackupRepositoryRecord => ({
   incomplete: JSON.parse(row.incomplete) as string[],
 });
 
-/** False while the cluster has members of a release before them. */
-export const hasBackupTables = (view: View): boolean => hasTable(view, 'backup_repositories');
-
 export const listBackupRepositories = (view: View): BackupRepositoryRecord[] =>
-  hasBackupTables(view) ? view.all<Row>('SELECT * FROM backup_repositories ORDER BY name').map(recordOf) : [];
+  view.all<Row>('SELECT * FROM backup_repositories ORDER BY name').map(recordOf);
 
 export const findBackupRepository = (view: View, name: string): BackupRepositoryRecord | undefined =>
   listBackupRepositories(view).find((repository) => repository.name === name);

@@ -1,17 +1,10 @@
 /** An exempt instance runs on when the lease of its member expires, so nobody may take it. Only that member changes the row. */
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
-
-/** The table does not exist before the cluster has reached schema 24. */
-const TABLE = 'lease_exemptions';
 
 export const exemptInstances = (view: View, nodeId: number): number[] =>
-  hasTable(view, TABLE)
-    ? view.all<{ id: number }>('SELECT instance_id AS id FROM lease_exemptions WHERE node_id = ? ORDER BY 1', nodeId).map(({ id }) => id)
-    : [];
+  view.all<{ id: number }>('SELECT instance_id AS id FROM lease_exemptions WHERE node_id = ? ORDER BY 1', nodeId).map(({ id }) => id);
 
 export const isExempt = (view: View, instanceId: number, nodeId: number): boolean =>
-  hasTable(view, TABLE) &&
   view.get('SELECT 1 FROM lease_exemptions WHERE instance_id = ? AND node_id = ?', instanceId, nodeId) !== undefined;
 
 /** @returns False if the instance is not on the member. */

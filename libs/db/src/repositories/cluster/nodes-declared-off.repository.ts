@@ -3,13 +3,9 @@
  * place of an expired lease. See docs/decisions/0094-cold-starts.md.
  */
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
-
-/** The table does not exist before the cluster has reached schema 25. */
-const TABLE = 'nodes_declared_off';
 
 export const isDeclaredOff = (view: View, nodeId: number): boolean =>
-  hasTable(view, TABLE) && view.get('SELECT 1 FROM nodes_declared_off WHERE node_id = ?', nodeId) !== undefined;
+  view.get('SELECT 1 FROM nodes_declared_off WHERE node_id = ?', nodeId) !== undefined;
 
 export function declareOff(tx: Tx, nodeId: number): void {
   if (!isDeclaredOff(tx, nodeId)) tx.run('INSERT INTO nodes_declared_off (node_id) VALUES (?)', nodeId);

@@ -1,6 +1,5 @@
 import { conflict } from '@incus/base/fault.js';
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
 import { isExempt } from './lease-exemptions.repository.js';
 import { refuseWitness } from './witnesses.js';
 import { markDisksOfMoved } from '../storage/volume-users.js';
@@ -64,9 +63,6 @@ export function liftFence(tx: Tx, nodeId: number, token: string): void {
   if (findFence(tx, nodeId) === undefined) clearDeclaredOff(tx, nodeId);
 }
 
-/** The table does not exist before the cluster has reached schema 25. Every fence is final then. */
-const TENTATIVE = 'nodes_tentative_fences';
-
 export function putTentativeFence(tx: Tx, fence: FenceRecord): void {
   putFence(tx, fence);
   markTentative(tx, fence);
@@ -74,13 +70,11 @@ export function putTentativeFence(tx: Tx, fence: FenceRecord): void {
 
 /** Only for a fence under which no guest was taken that could still run. */
 export function markTentative(tx: Tx, fence: FenceRecord): void {
-  if (!hasTable(tx, TENTATIVE)) return;
   tx.run('DELETE FROM nodes_tentative_fences WHERE node_id = ?', fence.nodeId);
   tx.run('INSERT INTO nodes_tentative_fences (node_id, token) VALUES (?, ?)', fence.nodeId, fence.token);
 }
 
 export const isTentative = (view: View, nodeId: number): boolean =>
-  hasTable(view, TENTATIVE) &&
   view.get('SELECT 1 FROM nodes_tentative_fences JOIN nodes_fences USING (node_id, token) WHERE node_id = ?', nodeId) !== undefined;
 
 /** Under a tentative fence, the member's guests may simply run on. */
@@ -88,7 +82,7 @@ export const hasFinalFence = (view: View, nodeId: number): boolean => findFence(
 
 /** From now on only the member itself lifts its fence. */
 export function finalizeFence(tx: Tx, nodeId: number): void {
-  if (hasTable(tx, TENTATIVE)) tx.run('DELETE FROM nodes_tentative_fences WHERE node_id = ?', nodeId);
+  tx.run('DELETE FROM nodes_tentative_fences WHERE node_id = ?', nodeId);
 }
 
 /** Does nothing unless the fence is tentative. */

@@ -1,12 +1,8 @@
 /** Where the members listen for metrics. `core.metrics_address` itself is in each member's own database. */
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
-
-export const storesMetricsAddresses = (view: View): boolean => hasTable(view, 'nodes_metrics_addresses');
 
 /** By the ID of the member. The host part may be a wildcard. */
 export function metricsAddresses(view: View): ReadonlyMap<number, string> {
-  if (!storesMetricsAddresses(view)) return new Map();
   const rows = view.all<{ id: number; address: string }>('SELECT node_id AS id, address FROM nodes_metrics_addresses');
   return new Map(rows.map(({ id, address }) => [id, address]));
 }

@@ -2,17 +2,14 @@
  * A time before which a member last renewed its lease. The leader keeps it in the near future, so after a power cut of the site it says
  * when that began. There are rows only while `replication.max_age` is in use.
  */
-import { POLICY_TABLE, storesPolicy } from '../stacks/stack-policy.repository.js';
+import { POLICY_TABLE } from '../stacks/stack-policy.repository.js';
 import { REPLICATION_MAX_AGE } from '@incus/api/instances/replication.js';
 import { replicationMaxAgeMs } from '@incus/api/instances/replication-config.js';
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
 import { findLeaseMs } from './nodes-leases.repository.js';
 
 export const findRenewalLimitMs = (view: View, nodeId: number): number | undefined =>
-  hasTable(view, 'nodes_renewals')
-    ? view.get<{ ms: number }>('SELECT before_ms AS ms FROM nodes_renewals WHERE node_id = ?', nodeId)?.ms
-    : undefined;
+  view.get<{ ms: number }>('SELECT before_ms AS ms FROM nodes_renewals WHERE node_id = ?', nodeId)?.ms;
 
 export function setRenewalLimit(tx: Tx, nodeId: number, beforeMs: number | undefined): void {
   tx.run('DELETE FROM nodes_renewals WHERE node_id = ?', nodeId);
@@ -30,7 +27,7 @@ export function leaseEndedByMs(view: View, nodeId: number, copiedMs: number): nu
 
 /** Of all instances, stacks and profiles. Infinite if none has the key. */
 export function shortestMaxAgeMs(view: View): number {
-  const tables = ['instances_config', 'profiles_config', ...(storesPolicy(view) ? [POLICY_TABLE] : [])];
+  const tables = ['instances_config', 'profiles_config', POLICY_TABLE];
   const rows = tables.flatMap((table) =>
     view.all<{ value: string }>(`SELECT DISTINCT value FROM ${table} WHERE key = ?`, REPLICATION_MAX_AGE),
   );

@@ -1,12 +1,8 @@
 /** A member has a row from an orderly stop of its daemon, which leaves its guests running, until the next start. */
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
 
-/** The table does not exist before the cluster has reached schema 25. */
 export const nodesInRestart = (view: View): number[] =>
-  hasTable(view, 'nodes_restarts')
-    ? view.all<{ id: number }>('SELECT node_id AS id FROM nodes_restarts ORDER BY node_id').map(({ id }) => id)
-    : [];
+  view.all<{ id: number }>('SELECT node_id AS id FROM nodes_restarts ORDER BY node_id').map(({ id }) => id);
 
 export function beginRestart(tx: Tx, nodeId: number): void {
   endRestart(tx, nodeId);

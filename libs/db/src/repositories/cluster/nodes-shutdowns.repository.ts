@@ -3,18 +3,14 @@
  * copies: those that were updated after their instance had stopped. See docs/decisions/0061-orderly-shutdowns.md.
  */
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
-
-/** The table does not exist before the cluster has reached schema 24. */
-const TABLE = 'nodes_shutdowns';
 
 export const nodesInShutdown = (view: View): number[] =>
-  hasTable(view, TABLE) ? view.all<{ id: number }>('SELECT node_id AS id FROM nodes_shutdowns ORDER BY node_id').map(({ id }) => id) : [];
+  view.all<{ id: number }>('SELECT node_id AS id FROM nodes_shutdowns ORDER BY node_id').map(({ id }) => id);
 
 /** @returns Undefined unless the member was shut down in good order. */
 export function findFinalMarks(view: View, nodeId: number): readonly string[] | undefined {
   const sql = 'SELECT final_marks AS marks FROM nodes_shutdowns WHERE node_id = ?';
-  const row = hasTable(view, TABLE) ? view.get<{ marks: string }>(sql, nodeId) : undefined;
+  const row = view.get<{ marks: string }>(sql, nodeId);
   return row === undefined ? undefined : (JSON.parse(row.marks) as string[]);
 }
 

@@ -17,11 +17,11 @@ export interface Survivor {
   readonly recovered: Recovered;
 }
 
+/** For offline commands, which can meet the database of a release before 0.5.0. */
 export const storesSurvivors = (view: View): boolean => hasTable(view, 'nodes_survivors');
 
 /** Call before their identities are forgotten. */
 export function awaitSurvivors(tx: Tx, members: readonly string[], { by, last, commit }: Recovered): void {
-  if (!storesSurvivors(tx)) return;
   for (const member of members) {
     const node = findNodeOfMember(tx, member);
     if (node?.identity === undefined || node.state === 'pending') continue;
@@ -44,7 +44,6 @@ interface Row extends NodeIdentity {
 }
 
 export function listSurvivors(view: View): Survivor[] {
-  if (!storesSurvivors(view)) return [];
   const rows = view.all<Row>(
     `SELECT node_id AS nodeId, member, raft_address AS raftAddress, fingerprint, certificate, recovered_by AS "by", last_index AS lastIndex,
      last_term AS lastTerm, commit_index AS commitIndex FROM nodes_survivors ORDER BY node_id`,

@@ -1,4 +1,3 @@
-import { hasTable } from './has-table.js';
 import { INSTANCE_CONFIG_KEYS } from '@incus/api/instances/instance-config-keys.js';
 import { PROJECT_REFERENCES } from '@incus/api/projects/project-references.js';
 import { type NamingCheck, type Reference, withNewName } from '@incus/api/values/key-references.js';
@@ -36,7 +35,7 @@ const TABLES: readonly ConfigTable[] = [
 
 /** Gives the new name to every key of an instance, snapshot, stack, profile or project whose rule names this kind of object. */
 export function followRename(tx: Tx, rename: Rename): void {
-  for (const table of TABLES.filter((one) => hasTable(tx, one.table)))
+  for (const table of TABLES)
     for (const [key, { references = [] }] of Object.entries(table.rules))
       for (const reference of references.filter(({ kind }) => kind === rename.kind)) followInKey(tx, table, key, reference, rename);
 }

@@ -1,5 +1,4 @@
 import type { View } from '../../store/store.js';
-import { hasBucketTables } from '../storage/storage-bucket-rows.js';
 import type { CapturedChange, CellValue } from '../../store/capture.js';
 
 /** Something that permissions can be about, beside the server itself. */
@@ -50,14 +49,14 @@ const SELECT = [
 const BUCKETS = `SELECT DISTINCT 'storage_bucket', p.name, s.name || '/' || b.name FROM storage_buckets b
   JOIN projects p ON p.id = b.project_id JOIN storage_pools s ON s.id = b.storage_pool_id`;
 
-const selectIn = (view: View): string => (hasBucketTables(view) ? `${SELECT} UNION ALL ${BUCKETS}` : SELECT);
+const WITH_BUCKETS = `${SELECT} UNION ALL ${BUCKETS}`;
 
 /** @param project Empty: the objects of the server. */
 export const listNamedObjects = (view: View, project: string): NamedObject[] =>
-  view.all<NamedObject>(`SELECT * FROM (${selectIn(view)}) WHERE project = ?`, project);
+  view.all<NamedObject>(`SELECT * FROM (${WITH_BUCKETS}) WHERE project = ?`, project);
 
 export const hasNamedObject = (view: View, { type, project, name }: NamedObject): boolean =>
-  view.get(`SELECT 1 FROM (${selectIn(view)}) WHERE type = ? AND project = ? AND name = ?`, type, project, name) !== undefined;
+  view.get(`SELECT 1 FROM (${WITH_BUCKETS}) WHERE type = ? AND project = ? AND name = ?`, type, project, name) !== undefined;
 
 /** Objects that have these in their names change with them. */
 const CONTAINERS = ['projects', 'storage_pools'];
@@ -89,4 +88,4 @@ const ADDRESS_SETS = `SELECT 'network_address_set', p.name, o.name FROM networks
 
 /** Also knows address sets. @param project Empty: in every project. */
 export const listObjectsOfType = (view: View, type: string, project: string): NamedObject[] =>
-  view.all<NamedObject>(`SELECT * FROM (${selectIn(view)} UNION ALL ${ADDRESS_SETS}) WHERE type = ? AND ? IN ('', project)`, type, project);
+  view.all<NamedObject>(`SELECT * FROM (${WITH_BUCKETS} UNION ALL ${ADDRESS_SETS}) WHERE type = ? AND ? IN ('', project)`, type, project);

@@ -1,5 +1,4 @@
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
 
 export interface AcmeAccountRecord {
   /** A digest of CA, e-mail address and binding. */
@@ -12,7 +11,7 @@ export interface AcmeAccountRecord {
 }
 
 export const findAcmeAccount = (view: View): AcmeAccountRecord | undefined =>
-  hasTable(view, 'acme_account') ? view.get('SELECT name, key, thumbprint, registration FROM acme_account') : undefined;
+  view.get('SELECT name, key, thumbprint, registration FROM acme_account');
 
 export function putAcmeAccount(tx: Tx, { name, key, thumbprint, registration }: AcmeAccountRecord): void {
   tx.run('DELETE FROM acme_account');

@@ -1,7 +1,6 @@
 /** The recent orders for routes. They outlast routes and projects, as the CA's rate limits do. */
 import type { ConfirmedMs } from '@incus/base/clock.js';
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
 
 export interface NewOrder {
   readonly host: string;
@@ -34,13 +33,10 @@ const SELECT = `SELECT id, host, project_id AS projectId, ca_url AS caUrl, setti
   pause_ms AS pauseMs FROM acme_orders WHERE ca_url = ?`;
 
 /** The oldest first. */
-export const listOrders = (view: View, caUrl: string): OrderRecord[] =>
-  hasTable(view, 'acme_orders') ? view.all(`${SELECT} ORDER BY id`, caUrl) : [];
+export const listOrders = (view: View, caUrl: string): OrderRecord[] => view.all(`${SELECT} ORDER BY id`, caUrl);
 
 export const hostsBeingOrdered = (view: View): string[] =>
-  hasTable(view, 'acme_orders')
-    ? view.all<{ host: string }>("SELECT DISTINCT host FROM acme_orders WHERE state = 'running' ORDER BY host").map(({ host }) => host)
-    : [];
+  view.all<{ host: string }>("SELECT DISTINCT host FROM acme_orders WHERE state = 'running' ORDER BY host").map(({ host }) => host);
 
 /** @param last The host's latest order, as the caller saw it. @returns Undefined if that has changed. */
 export function beginOrder(tx: Tx, order: NewOrder, last: OrderRecord | undefined): number | undefined {

@@ -1,6 +1,5 @@
 /** What each member reports about its proxy, and about its instances behind routes. A member writes only its own rows. */
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
 
 export interface ProxyRecord {
   readonly nodeId: number;
@@ -48,7 +47,6 @@ export function putProxy(tx: Tx, { nodeId, address, certificate, error, refusedH
 }
 
 export function routeBackendsOfInstance(view: View, id: number): RouteBackendRecord[] {
-  if (!hasTable(view, 'route_backends')) return [];
   const columns = 'instance_id AS instanceId, port, node_id AS nodeId, state, address';
   return view.all(`SELECT ${columns} FROM route_backends WHERE instance_id = ? ORDER BY port`, id);
 }

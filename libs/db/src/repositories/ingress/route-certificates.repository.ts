@@ -1,6 +1,5 @@
 import type { RouteCertificateSource } from '@incus/api/ingress/route-certificate.js';
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
 
 interface PemPair {
   readonly certificate: string;
@@ -33,7 +32,6 @@ export interface RouteCertificateRecord extends CertificateFacts, Origin {
 export type NewRouteCertificate = CertificateFacts & Origin & PemPair;
 
 function certificatesWhere(view: View, condition: string, ...params: (string | number)[]): RouteCertificateRecord[] {
-  if (!hasTable(view, 'route_certificates')) return [];
   const rows = view.all<Omit<RouteCertificateRecord, 'names'> & { names: string }>(
     `SELECT c.id, project_id AS projectId, p.name AS project, fingerprint, source, names, issuer, ca_url AS caUrl, starts_ms AS startsMs,
     expires_ms AS expiresMs, unused_since_ms AS unusedSinceMs FROM route_certificates c JOIN projects p ON p.id = project_id
@@ -51,7 +49,7 @@ export const findRouteCertificate = (view: View, id: number): RouteCertificateRe
   certificatesWhere(view, 'c.id = ?', id)[0];
 
 export const listRouteCertificateIds = (view: View): number[] =>
-  hasTable(view, 'route_certificates') ? view.all<{ id: number }>('SELECT id FROM route_certificates').map(({ id }) => id) : [];
+  view.all<{ id: number }>('SELECT id FROM route_certificates').map(({ id }) => id);
 
 /** The chain, and then the key. */
 export const readCertificatePem = (view: View, id: number): string =>
@@ -103,8 +101,7 @@ export function setUnusedSince(tx: Tx, id: number, sinceMs: number | null): void
 export const deleteRouteCertificate = (tx: Tx, projectId: number, fingerprint: string): boolean =>
   tx.run('DELETE FROM route_certificates WHERE project_id = ? AND fingerprint = ?', projectId, fingerprint).changes > 0;
 
-export const findRouteCa = (view: View): PemPair | undefined =>
-  hasTable(view, 'route_ca') ? view.get<PemPair>('SELECT certificate, key FROM route_ca') : undefined;
+export const findRouteCa = (view: View): PemPair | undefined => view.get<PemPair>('SELECT certificate, key FROM route_ca');
 
 /** The first CA stays. @returns That one. */
 export function pinRouteCa(tx: Tx, ca: PemPair): PemPair {

@@ -1,7 +1,6 @@
 /** Why instances ended. See `docs/decisions/0146-every-end-has-a-reason.md`. */
 import type { EndFacts } from '@incus/api/instances/instance-end.js';
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
 import { AMONG_IDS } from '../core/id-lists.js';
 
 export const ENDS_KEPT = 5;
@@ -25,18 +24,15 @@ const PROJECT_ID = '(SELECT id FROM projects WHERE name = ?)';
 
 const parsed = ({ ends, output }: Row): StoredEnds => ({ ends: JSON.parse(ends) as EndFacts[], output });
 
-/** False while the cluster has members of release 0.4.0. Nothing is recorded then. */
-export const storesEnds = (view: View): boolean => hasTable(view, 'instances_ends');
-
 export function findEnds(view: View, instanceId: number): StoredEnds {
-  const row = storesEnds(view) ? view.get<Row>('SELECT ends, output FROM instances_ends WHERE instance_id = ?', instanceId) : undefined;
+  const row = view.get<Row>('SELECT ends, output FROM instances_ends WHERE instance_id = ?', instanceId);
   return row === undefined ? NONE : parsed(row);
 }
 
 /** By the ID of the instance. */
 export function listLastEnds(view: View, ids: readonly number[]): Map<number, EndFacts> {
   const sql = `SELECT instance_id AS id, json_extract(ends, '$[0]') AS last FROM instances_ends WHERE instance_id ${AMONG_IDS}`;
-  const rows = storesEnds(view) ? view.all<{ id: number; last: string }>(sql, JSON.stringify(ids)) : [];
+  const rows = view.all<{ id: number; last: string }>(sql, JSON.stringify(ids));
   return new Map(rows.map(({ id, last }) => [id, JSON.parse(last) as EndFacts]));
 }
 
@@ -44,7 +40,6 @@ export const findLastEnd = (view: View, instanceId: number): EndFacts | undefine
 
 /** @param output Undefined keeps that of an earlier failure. */
 export function addEnd(tx: Tx, instanceId: number, end: EndFacts, output: string | undefined): void {
-  if (!storesEnds(tx)) return;
   const before = findEnds(tx, instanceId);
   const ends = JSON.stringify([end, ...before.ends].slice(0, ENDS_KEPT));
   tx.run('DELETE FROM instances_ends WHERE instance_id = ?', instanceId);
@@ -55,13 +50,12 @@ export function addEnd(tx: Tx, instanceId: number, end: EndFacts, output: string
 
 export function findDeletion(view: View, project: string, name: string): StoredEnds | undefined {
   const sql = `SELECT ends, output FROM instances_deletions WHERE project_id = ${PROJECT_ID} AND name = ?`;
-  const row = storesEnds(view) ? view.get<Row>(sql, project, name) : undefined;
+  const row = view.get<Row>(sql, project, name);
   return row && parsed(row);
 }
 
 /** Keeps the ends of an instance under its name. Call it before its row is deleted. */
 export function addDeletion(tx: Tx, { id, project, name }: { id: number; project: string; name: string }, deletion: EndFacts): void {
-  if (!storesEnds(tx)) return;
   const before = findEnds(tx, id);
   const ends = JSON.stringify([deletion, ...before.ends].slice(0, ENDS_KEPT));
   // A client that deletes an instance expects its data to go too.

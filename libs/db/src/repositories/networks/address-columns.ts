@@ -5,7 +5,7 @@ export interface AddressColumns {
   /** A JSON list, which may be packed. */
   readonly addresses: string;
   /** A JSON object with the differing addresses by their index, or a packed list with the pattern of each address. */
-  readonly spellings?: string | null;
+  readonly spellings: string | null;
 }
 
 const PLAIN_LENGTH_MAX = 128 * 1024;
@@ -42,12 +42,10 @@ function spell(pattern: string, canonical = ''): string {
   });
 }
 
-/** @param mayPack Without it, a set with many spellings loses them. */
-export function addressColumns(addresses: readonly string[], written: readonly string[], mayPack: boolean): Required<AddressColumns> {
+export function addressColumns(addresses: readonly string[], written: readonly string[]): AddressColumns {
   const differing = written.flatMap((text, index) => (text === addresses[index] ? [] : [[index, text] as const]));
   const plain = JSON.stringify(Object.fromEntries(differing));
-  const fits = plain.length <= PLAIN_LENGTH_MAX;
-  if (fits || !mayPack) return { addresses: JSON.stringify(addresses), spellings: fits && differing.length > 0 ? plain : null };
+  if (plain.length <= PLAIN_LENGTH_MAX) return { addresses: JSON.stringify(addresses), spellings: differing.length > 0 ? plain : null };
   // Packing the addresses makes room for the spellings.
   return { addresses: pack(addresses), spellings: pack(written.map((text, index) => patternOf(text, addresses[index]))) };
 }

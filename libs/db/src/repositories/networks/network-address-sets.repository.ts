@@ -4,14 +4,13 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { networksAddressSets } from '../../entities/all.js';
 import type { Tx, View } from '../../store/store.js';
 import { configJson, parseConfig, replaceConfig } from '../core/config-rows.js';
-import { hasTable } from '../core/has-table.js';
 import { addressColumns, canonicalAddresses, writtenAddresses } from './address-columns.js';
 
 export interface AddressSetContent {
   readonly description: string;
   /** In canonical form, as the firewall and OVN need them. */
   readonly addresses: readonly string[];
-  /** As the client spelled them. The schema of release 0.2.0 has only the canonical form. */
+  /** As the client spelled them. */
   readonly written: readonly string[];
   readonly config: ConfigMap;
 }
@@ -24,7 +23,7 @@ export interface AddressSetRecord extends AddressSetContent {
 
 type Row = Record<'project' | 'name' | 'description' | 'addresses' | 'config', string> & {
   readonly id: number;
-  readonly spellings?: string | null;
+  readonly spellings: string | null;
 };
 
 const SELECT = `SELECT s.*, pr.name AS project,
@@ -66,22 +65,21 @@ export function getAddressSet(view: View, project: string, name: string): Addres
   return found;
 }
 
-/** The column `spellings` came with the table `backup_series`. All members read packed columns once `workflows` exists. */
-function columns(view: View, content: AddressSetContent): Readonly<Record<string, string | null>> {
-  const { addresses, spellings } = addressColumns(content.addresses, content.written, hasTable(view, 'workflows'));
-  return { description: content.description, addresses, ...(hasTable(view, 'backup_series') ? { spellings } : {}) };
-}
+const columns = ({ description, addresses, written }: AddressSetContent): Readonly<Record<string, string | null>> => ({
+  description,
+  ...addressColumns(addresses, written),
+});
 
 export function insertAddressSet(tx: Tx, projectId: number, name: string, content: AddressSetContent): void {
   const id = tx.nextId('networks_address_sets');
-  const row = { id, project_id: projectId, name, ...columns(tx, content) };
+  const row = { id, project_id: projectId, name, ...columns(content) };
   const names = Object.keys(row);
   tx.run(`INSERT INTO networks_address_sets (${names.join(', ')}) VALUES (${names.map(() => '?').join(', ')})`, ...Object.values(row));
   replaceConfig(tx, { table: 'networks_address_sets_config', owner: 'network_address_set_id', id }, content.config);
 }
 
 export function updateAddressSet(tx: Tx, id: number, content: AddressSetContent): void {
-  const row = columns(tx, content);
+  const row = columns(content);
   const changes = Object.keys(row).map((name) => `${name} = ?`);
   tx.run(`UPDATE networks_address_sets SET ${changes.join(', ')} WHERE id = ?`, ...Object.values(row), id);
   replaceConfig(tx, { table: 'networks_address_sets_config', owner: 'network_address_set_id', id }, content.config);

@@ -6,7 +6,6 @@ import { projects } from '../../entities/all.js';
 import type { Tx, View } from '../../store/store.js';
 import { configJson, parseConfig, replaceConfig } from '../core/config-rows.js';
 import { listBuckets } from '../storage/storage-bucket-rows.js';
-import { hasTable } from '../core/has-table.js';
 
 export interface ProjectRecord {
   readonly id: number;
@@ -42,11 +41,8 @@ export function getProject(view: View, name: string): ProjectRecord {
  * A project that was created later is not in it.
  */
 export function projectsByUpgradeName(view: View): Map<string, string> {
-  const isUpgraded = hasTable(view, 'projects_upgrade_names');
   const rows = view.all<{ former: string; name: string }>(
-    isUpgraded
-      ? 'SELECT u.name AS former, p.name FROM projects_upgrade_names u JOIN projects p ON p.id = u.project_id'
-      : 'SELECT name AS former, name FROM projects',
+    'SELECT u.name AS former, p.name FROM projects_upgrade_names u JOIN projects p ON p.id = u.project_id',
   );
   return new Map([[DEFAULT_PROJECT_NAME, DEFAULT_PROJECT_NAME], ...rows.map(({ former, name }) => [former, name] as const)]);
 }

@@ -10,15 +10,7 @@ import { findInstanceById, type InstanceRecord, setInstanceStateful } from '../i
 import { type FenceRecord, findLeaseMs, takeInstance } from '../cluster/nodes-leases.repository.js';
 import { findNodeById } from '../cluster/nodes.repository.js';
 import { deleteLeft, describeLeft, insertLeft } from './left-snapshots.js';
-import {
-  changeReplica,
-  DIVERGED_MARK,
-  findReplica,
-  hasReplicaTable,
-  insertReplica,
-  type LeftSnapshot,
-  setReplicaOrigin,
-} from './replicas.repository.js';
+import { changeReplica, DIVERGED_MARK, findReplica, insertReplica, type LeftSnapshot, setReplicaOrigin } from './replicas.repository.js';
 import {
   borrowedVolumes,
   completeCopies,
@@ -30,7 +22,7 @@ import {
   type ReplicationPlan,
   volumeObstacle,
 } from './replication-plans.js';
-import { adoptReplicaKeys, putReplicaKeys, storesReplicaKeys } from './replica-keys.js';
+import { adoptReplicaKeys, putReplicaKeys } from './replica-keys.js';
 import { retakeUpdateSnapshots } from './update-snapshots.js';
 import { usesStandIn, withdrawOffers } from './stand-ins.js';
 import { findStorageVolume, type StorageVolumeRecord } from '../storage/storage-volume-rows.js';
@@ -285,10 +277,9 @@ function turnDirection(
 type FailoverRow = Omit<FailoverRecord, 'dropped' | 'earlierImage'> & { readonly dropped: string; readonly earlierImage: string | null };
 
 export function findFailover(view: View, instanceId: number): FailoverRecord | undefined {
-  if (!hasReplicaTable(view)) return undefined;
   const row = view.get<FailoverRow>(
     `SELECT failed_over_at AS at, from_member AS "from", to_member AS "to", taken_at AS takenAt, lost_ms AS lostMs, dropped, snapshot,
-       ${storesReplicaKeys(view) ? 'earlier_image' : 'NULL'} AS earlierImage
+       earlier_image AS earlierImage
      FROM instances_failovers WHERE instance_id = ?`,
     instanceId,
   );

@@ -1,11 +1,9 @@
 import type { View } from '../../store/store.types.js';
 import { completeCopies, type PlannedVolume, type ReplicationPlan } from './replication-plans.js';
-import { hasCarriers } from './replicas.repository.js';
 import { canHaveCarrier } from './shared-volumes.js';
 
 /** For the plans of a member that is gone for good: a volume that its carrier has not sent yet goes with the newest copy that has it. */
 export function withFormerCarriers(view: View, plans: readonly ReplicationPlan[]): readonly ReplicationPlan[] {
-  if (!hasCarriers(view)) return plans;
   const unsent = plans.flatMap((plan) => plan.volumes.filter((volume) => canHaveCarrier(view, volume) && copiedMs(plan, volume) === 0));
   let result = plans;
   for (const volume of unsent) {

@@ -6,18 +6,12 @@ import { APPLY_KEYS, urlOfMark } from '@incus/api/server/apply.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../../store/store.js';
 import { parseConfig, replaceConfig } from '../core/config-rows.js';
-import { hasTable } from '../core/has-table.js';
 import { findInstanceById, type InstanceRecord } from '../instances/instances.repository.js';
 import { stackIdOfService } from '../stacks/stack-policy.repository.js';
 import { findStackById, updateStack } from '../stacks/stacks.repository.js';
 
-/** False while the cluster has members of release 0.4.0. */
-export const storesReplicaKeys = (view: View): boolean => hasTable(view, 'replicas_keys');
-
 const textOf = (view: View, replicaId: number): string | undefined =>
-  storesReplicaKeys(view)
-    ? view.get<{ config: string }>('SELECT config FROM replicas_keys WHERE replica_id = ?', replicaId)?.config
-    : undefined;
+  view.get<{ config: string }>('SELECT config FROM replicas_keys WHERE replica_id = ?', replicaId)?.config;
 
 /** Undefined for a replica that release 0.4.0 has updated last. */
 export function findReplicaKeys(view: View, replicaId: number): ConfigMap | undefined {
@@ -27,12 +21,12 @@ export function findReplicaKeys(view: View, replicaId: number): ConfigMap | unde
 
 /** Whether the next update of the replica would record different keys. */
 export const lacksKeys = (view: View, replicaId: number, config: ConfigMap): boolean =>
-  storesReplicaKeys(view) && textOf(view, replicaId) !== JSON.stringify(rootDiskKeysOf(config));
+  textOf(view, replicaId) !== JSON.stringify(rootDiskKeysOf(config));
 
 /** Writes nothing if the replica has these keys already. @param config Undefined: they are unknown. */
 export function putReplicaKeys(tx: Tx, replicaId: number, config: ConfigMap | undefined): void {
   const text = config && JSON.stringify(rootDiskKeysOf(config));
-  if (!storesReplicaKeys(tx) || text === textOf(tx, replicaId)) return;
+  if (text === textOf(tx, replicaId)) return;
   tx.run('DELETE FROM replicas_keys WHERE replica_id = ?', replicaId);
   // With the ID of the replica, updates that end together do not compete for the next one.
   if (text !== undefined) tx.run('INSERT INTO replicas_keys (id, replica_id, config) VALUES (?, ?, ?)', replicaId, replicaId, text);

@@ -1,5 +1,4 @@
 /** The values of `replication.members` that name a member which is replaced. */
-import { hasTable } from '../core/has-table.js';
 import { replicationEntries } from '@incus/api/instances/replication-config.js';
 import { REPLICATION_MEMBERS } from '@incus/api/instances/replication.js';
 import type { Tx, View } from '../../store/store.js';
@@ -15,7 +14,7 @@ export interface NamingRow {
 const entriesOf = (value: string): string[] => replicationEntries({ [REPLICATION_MEMBERS]: value });
 
 export const rowsNaming = (view: View, member: string): NamingRow[] =>
-  TABLES.filter((table) => hasTable(view, table)).flatMap((table) =>
+  TABLES.flatMap((table) =>
     view
       .all<{ id: number; value: string }>(
         `SELECT id, value FROM ${table} WHERE key = ? AND instr(value, ?) > 0`,

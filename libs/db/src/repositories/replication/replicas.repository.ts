@@ -4,7 +4,6 @@ import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../../store/store.js';
 import type { StorageVolumeRecord } from '../storage/storage-volume-rows.js';
 import { refuseWitness } from '../cluster/witnesses.js';
-import { hasTable } from '../core/has-table.js';
 
 /**
  * - `copy`: the member keeps a copy, or is the instance's own member.
@@ -87,14 +86,7 @@ interface Row extends Omit<ReplicaRecord, 'instanceId' | 'isOrigin' | 'takenAt' 
 const SELECT = `SELECT id, instance_id AS instanceId, node_id AS nodeId, key, serial, state, since, is_origin AS isOrigin, mark,
   taken_at AS takenAt, volumes, sent_bytes AS sentBytes, duration_ms AS durationMs, error FROM replicas`;
 
-/** The table does not exist before the cluster has reached schema 21. */
-export const hasReplicaTable = (view: View): boolean => hasTable(view, 'replicas');
-
-/** From schema 25 on. A member of release 0.3.0 expects every attached volume in each copy. */
-export const hasCarriers = (view: View): boolean => hasTable(view, 'workflows');
-
 function select(view: View, where: string, ...values: (number | string)[]): ReplicaRecord[] {
-  if (!hasReplicaTable(view)) return [];
   return view.all<Row>(`${SELECT} WHERE ${where} ORDER BY id`, ...values).map((row) => ({
     ...row,
     instanceId: row.instanceId ?? undefined,
@@ -116,7 +108,6 @@ export const findReplica = (view: View, instanceId: number, nodeId: number): Rep
 
 /** The instances of a member of which a different member has received a replica. No other instance can fail over to one. */
 export function idsWithCopies(view: View, nodeId: number): number[] {
-  if (!hasReplicaTable(view)) return [];
   const copies = "SELECT 1 FROM replicas WHERE instance_id = i.id AND node_id <> i.node_id AND state = 'copy' AND taken_at IS NOT NULL";
   return view
     .all<{ id: number }>(`SELECT id FROM instances i WHERE node_id = ? AND EXISTS (${copies}) ORDER BY id`, nodeId)
@@ -124,7 +115,7 @@ export function idsWithCopies(view: View, nodeId: number): number[] {
 }
 
 export const replicaIdsOn = (view: View, nodeId: number): number[] =>
-  hasReplicaTable(view) ? view.all<{ id: number }>('SELECT id FROM replicas WHERE node_id = ?', nodeId).map(({ id }) => id) : [];
+  view.all<{ id: number }>('SELECT id FROM replicas WHERE node_id = ?', nodeId).map(({ id }) => id);
 
 const IS_TRANSITIONAL = "(state <> 'copy' OR NOT EXISTS (SELECT 1 FROM instances i WHERE i.id = replicas.instance_id))";
 
@@ -150,8 +141,8 @@ export const ownerlessCopiesOn = (view: View, nodeId: number): ReplicaRecord[] =
 export const isRemnant = ({ instanceId, takenAt }: ReplicaRecord): boolean => instanceId === undefined && takenAt !== undefined;
 
 /** The volumes of a replica that a different instance could fail over with. */
-export const passableVolumes = (view: View, { state, takenAt, volumes }: ReplicaRecord): CopiedVolume[] =>
-  state === 'copy' && takenAt !== undefined && hasCarriers(view)
+export const passableVolumes = ({ state, takenAt, volumes }: ReplicaRecord): CopiedVolume[] =>
+  state === 'copy' && takenAt !== undefined
     ? volumes.filter(({ type, contentType }) => type === 'custom' && contentType === 'filesystem')
     : [];
 
@@ -204,7 +195,7 @@ export function changeReplica(tx: Tx, before: Pick<ReplicaRecord, 'id' | 'serial
   const now = findReplicaById(tx, before.id);
   if (now?.serial !== before.serial) throw conflict('The replica was changed by a different operation');
   const { instanceId, state, since, mark, takenAt, volumes, sentBytes, durationMs } = { ...now, ...changes };
-  const dropped = passableVolumes(tx, now).filter(({ id }) => !volumes.some((volume) => volume.id === id));
+  const dropped = passableVolumes(now).filter(({ id }) => !volumes.some((volume) => volume.id === id));
   if (dropped.length > 0) insertRemnant(tx, now, dropped);
   tx.run(
     `UPDATE replicas SET serial = serial + 1, instance_id = ?, state = ?, since = ?, mark = ?, taken_at = ?, volumes = ?, sent_bytes = ?,

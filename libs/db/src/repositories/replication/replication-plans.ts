@@ -12,7 +12,7 @@ import { findInstanceById, type InstanceRecord } from '../instances/instances.re
 import type { NodeRecord } from '../cluster/nodes.repository.js';
 import { findFinalMarks } from '../cluster/nodes-shutdowns.repository.js';
 import { effectiveProject } from '../projects/projects.repository.js';
-import { type CopiedVolume, hasReplicaTable, type ReplicaRecord, replicasOf } from './replicas.repository.js';
+import { type CopiedVolume, type ReplicaRecord, replicasOf } from './replicas.repository.js';
 import { findStoragePool, type StoragePoolRecord } from '../storage/storage-pools.repository.js';
 import { findStorageVolume, type StorageVolumeRecord } from '../storage/storage-volume-rows.js';
 import { listVolumeSnapshots } from '../storage/storage-volume-snapshots.repository.js';
@@ -48,14 +48,13 @@ export const replicatedInstances = (view: View, nodeId?: number): InstanceRecord
 
 /** The IDs of {@link replicatedInstances}, in ascending order. @param project Undefined: of all projects. */
 export function replicatedIds(view: View, nodeId?: number, project?: string): number[] {
-  if (!hasReplicaTable(view)) return [];
   const ofMember = nodeId === undefined ? '' : 'node_id = ? AND';
   const ofProject = project === undefined ? '' : 'project_id = (SELECT id FROM projects WHERE name = ?) AND';
   const rows = view.all<{ id: number }>(
     `SELECT id FROM instances i WHERE ${ofMember} ${ofProject} (EXISTS (SELECT 1 FROM replicas WHERE instance_id = i.id)
        OR EXISTS (SELECT 1 FROM instances_config WHERE instance_id = i.id AND key = ?)
        OR EXISTS (SELECT 1 FROM instances_profiles u JOIN profiles_config c USING (profile_id) WHERE u.instance_id = i.id AND c.key = ?)
-       OR EXISTS (${selectServicesWith(view, `key = '${REPLICATION_MEMBERS}'`, 'i.id')}))
+       OR EXISTS (${selectServicesWith(`key = '${REPLICATION_MEMBERS}'`, 'i.id')}))
      ORDER BY id`,
     ...[nodeId, project, REPLICATION_MEMBERS, REPLICATION_MEMBERS].filter((param) => param !== undefined),
   );
@@ -64,7 +63,7 @@ export function replicatedIds(view: View, nodeId?: number, project?: string): nu
 
 /** Whether it is one of {@link replicatedInstances}. */
 export const isReplicated = (view: View, { id, expandedConfig }: InstanceRecord): boolean =>
-  hasReplicaTable(view) && (expandedConfig[REPLICATION_MEMBERS] !== undefined || replicasOf(view, id).length > 0);
+  expandedConfig[REPLICATION_MEMBERS] !== undefined || replicasOf(view, id).length > 0;
 
 const unknownOf = sharedFact((view: View, ...entries: string[]) => unknownEntry(view, entries));
 const poolOn = sharedFact(findStoragePool);

@@ -9,7 +9,7 @@ import type { StorageVolumeRecord } from '../storage/storage-volume-rows.js';
 import type { View } from '../../store/store.types.js';
 import { mayBeService, policyOfService } from '../stacks/stack-policy.repository.js';
 import { sharedDriverOf } from '../storage/remote-volumes.js';
-import { changingReplicasOn, hasCarriers, type ReplicaRecord, replicasOf } from './replicas.repository.js';
+import { changingReplicasOn, type ReplicaRecord, replicasOf } from './replicas.repository.js';
 import { wantedTargets } from './replication-targets.js';
 
 export interface VolumeUser {
@@ -34,7 +34,7 @@ export const hasLocalRoot = (view: View, { expandedDevices }: Pick<JudgedInstanc
 
 /** Of the users that can copy the volume to where those that run have their copies, the carrier is the one that did so last. */
 export function findSharedVolume(view: View, volume: StorageVolumeRecord): SharedVolume | undefined {
-  const holders = canHaveCarrier(view, volume) && hasCarriers(view) ? holdersOf(view, volume) : [];
+  const holders = canHaveCarrier(view, volume) ? holdersOf(view, volume) : [];
   if (holders.length < 2) return undefined;
   const users = holders.map((holder) => userOf(view, withStackKeys(view, holder), volume));
   const replicated = users.filter(({ targets }) => targets.length > 0);

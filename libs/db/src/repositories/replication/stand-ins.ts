@@ -29,15 +29,15 @@ export const hasVolume = ({ volumes }: ReplicaRecord, volume: CopiedVolume): boo
 
 export const usesStandIn = ({ volumes }: ReplicaRecord): boolean => volumes.some(({ from }) => from !== undefined);
 
-const offeredBy = (view: View, row: ReplicaRecord): CopiedVolume[] =>
-  passableVolumes(view, row).map((volume) => ({ ...volume, from: { key: row.key, mark: row.mark } }));
+const offeredBy = (row: ReplicaRecord): CopiedVolume[] =>
+  passableVolumes(row).map((volume) => ({ ...volume, from: { key: row.key, mark: row.mark } }));
 
 /** For each of these volumes that a replica lacks, the newest state that its member has in a different row. */
 export function findStandIns(view: View, replica: ReplicaRecord, volumes: readonly CopiedVolume[]): StandIn[] {
   const lacking = volumes.filter((volume) => !hasVolume(replica, volume));
   if (replica.state !== 'copy' || replica.takenAt === undefined || lacking.length === 0) return [];
   const offers = replicasOn(view, replica.nodeId)
-    .flatMap((row) => offeredBy(view, row).map((volume) => ({ replicaId: replica.id, volume, takenAt: row.takenAt ?? row.since })))
+    .flatMap((row) => offeredBy(row).map((volume) => ({ replicaId: replica.id, volume, takenAt: row.takenAt ?? row.since })))
     .sort((a, b) => Date.parse(b.takenAt) - Date.parse(a.takenAt));
   return lacking.flatMap((volume) => offers.find((offer) => isSame(offer.volume, volume)) ?? []);
 }
@@ -49,7 +49,7 @@ export function findStandIns(view: View, replica: ReplicaRecord, volumes: readon
 export function withdrawOffers(tx: Tx, nodeId: number, promoted: readonly CopiedVolume[]): void {
   for (const volume of promoted.filter(({ type }) => type === 'custom')) {
     for (const row of replicasThatMayHold(tx, nodeId, volume.id)) {
-      const gone = passableVolumes(tx, row).filter((one) => isSame(one, volume));
+      const gone = passableVolumes(row).filter((one) => isSame(one, volume));
       const rest = row.volumes.filter((one) => !gone.includes(one));
       if (gone.length > 0) tx.run('UPDATE replicas SET volumes = ? WHERE id = ?', JSON.stringify(rest), row.id);
     }
@@ -59,7 +59,7 @@ export function withdrawOffers(tx: Tx, nodeId: number, promoted: readonly Copied
 /** The volumes whose trees have the key of this row, and are needed by a remnant or a promotion. */
 export const pinnedVolumes = (view: View, { nodeId, key }: ReplicaRecord): CopiedVolume[] =>
   [...changingReplicasOn(view, nodeId), ...ownerlessCopiesOn(view, nodeId)]
-    .flatMap((row) => (isRemnant(row) ? offeredBy(view, row) : row.volumes))
+    .flatMap((row) => (isRemnant(row) ? offeredBy(row) : row.volumes))
     .filter(({ from }) => from?.key === key);
 
 /**

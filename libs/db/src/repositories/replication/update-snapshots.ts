@@ -9,13 +9,13 @@ import { findInstanceById } from '../instances/instances.repository.js';
 import { findVolumeSnapshot } from '../storage/storage-volume-snapshots.repository.js';
 import { findWorkflowOf } from '../workflows/workflows.repository.js';
 import { insertLeft } from './left-snapshots.js';
-import { findReplicaKeys, storesReplicaKeys } from './replica-keys.js';
+import { findReplicaKeys } from './replica-keys.js';
 import { changeReplica, findReplicaById, type LeftSnapshot } from './replicas.repository.js';
 
 /** Call when the instance and its volumes are the replica's. @param left The snapshots that the replica lacks. */
 export async function retakeUpdateSnapshots(tx: Tx, instanceId: number, replicaId: number, left: readonly LeftSnapshot[]): Promise<void> {
   const needed = left.filter(({ ofVolume }) => ofVolume.name.startsWith(`${UPDATE_SNAPSHOT}-`));
-  if (needed.length === 0 || !storesReplicaKeys(tx) || findWorkflowOf(tx, { type: 'instance', id: instanceId }) === undefined) return;
+  if (needed.length === 0 || findWorkflowOf(tx, { type: 'instance', id: instanceId }) === undefined) return;
   const instance = findInstanceById(tx, instanceId);
   const row = findReplicaById(tx, replicaId);
   if (instance === undefined || row === undefined) return;

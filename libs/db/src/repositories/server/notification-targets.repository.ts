@@ -5,7 +5,6 @@ import type { NotificationType } from '@incus/api/cluster/notification-target.js
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
 
 /** The findings of one check about one object, as a target was last told. */
 export interface ReportedFinding extends Pick<HealthFinding, 'check' | 'severity' | 'member' | 'entity_url' | 'message'> {
@@ -33,9 +32,7 @@ export interface NotificationTargetRecord extends Delivery {
 type JsonColumn = 'config' | 'secrets' | 'reported';
 type Row = Omit<NotificationTargetRecord, JsonColumn> & Record<JsonColumn, string>;
 
-/** None while the cluster has members of release 0.2.0. */
 export function listNotificationTargets(view: View): NotificationTargetRecord[] {
-  if (!hasTable(view, 'notification_targets')) return [];
   return view.all<Row>('SELECT * FROM notification_targets ORDER BY name').map((row) => ({
     ...row,
     config: JSON.parse(row.config) as ConfigMap,

@@ -3,7 +3,7 @@ import type { NetworkForwardPort } from '@incus/api/networks/network-forward.js'
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { NetworkLoadBalancerPut } from '@incus/api/networks/network-load-balancer.js';
 import type { Tx, View } from '../../store/store.types.js';
-import { POLICY_TABLE, storesPolicy } from './stack-policy.repository.js';
+import { POLICY_TABLE } from './stack-policy.repository.js';
 
 const KEY = 'volatile.forwards';
 
@@ -25,7 +25,6 @@ export interface WaitingForward {
 }
 
 export function waitingForwardsOf(view: View, stackId: number): WaitingForward[] {
-  if (!storesPolicy(view)) return [];
   const row = view.get<{ value: string }>(`SELECT value FROM ${POLICY_TABLE} WHERE set_id = ? AND key = ?`, stackId, KEY);
   return JSON.parse(row?.value ?? '[]') as WaitingForward[];
 }

@@ -3,7 +3,7 @@ import { isHostDataDisk } from '@incus/api/server/stack.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { Tx, View } from '../../store/store.types.js';
-import { POLICY_TABLE, stackIdOfService, storesPolicy } from './stack-policy.repository.js';
+import { POLICY_TABLE, stackIdOfService } from './stack-policy.repository.js';
 
 export const HOST_DATA_KEY = 'volatile.host_data_member';
 
@@ -17,7 +17,7 @@ interface Service {
 
 /** Call it before the deletion of an instance. */
 export function keepMemberInStack(tx: Tx, { id, nodeId, expandedDevices }: Service): void {
-  const stackId = storesPolicy(tx) ? stackIdOfService(tx, id) : undefined;
+  const stackId = stackIdOfService(tx, id);
   if (stackId === undefined || !Object.values(expandedDevices).some(writesHostPath)) return;
   tx.run(`DELETE FROM ${POLICY_TABLE} WHERE set_id = ? AND key = ?`, stackId, HOST_DATA_KEY);
   const sql = `INSERT INTO ${POLICY_TABLE} (id, set_id, key, value, is_adopted) VALUES (?, ?, ?, ?, 1)`;
@@ -26,7 +26,6 @@ export function keepMemberInStack(tx: Tx, { id, nodeId, expandedDevices }: Servi
 
 /** @returns Its name. Undefined also if it has left the cluster. */
 export function hostDataMemberOf(view: View, stackId: number): string | undefined {
-  if (!storesPolicy(view)) return undefined;
   const sql = `SELECT n.name FROM ${POLICY_TABLE} c JOIN nodes n ON n.id = CAST(c.value AS INTEGER) WHERE c.set_id = ? AND c.key = ?`;
   return view.get<{ name: string }>(sql, stackId, HOST_DATA_KEY)?.name;
 }

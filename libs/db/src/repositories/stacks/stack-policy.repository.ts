@@ -4,7 +4,6 @@ import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
 import { familyOf } from '@incus/api/server/stack-policy.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../../store/store.types.js';
-import { hasTable } from '../core/has-table.js';
 
 export const POLICY_TABLE = 'applied_sets_config';
 
@@ -18,16 +17,11 @@ export interface PolicyRow {
   readonly isAdopted: 0 | 1;
 }
 
-/** False while the cluster has members of release 0.4.0. */
-export const storesPolicy = (view: View): boolean => hasTable(view, POLICY_TABLE);
-
 const COLUMNS = 'c.key, c.value, c.is_adopted AS isAdopted';
 const IS_POLICY = "c.key NOT GLOB 'volatile.*'";
 
 export const policyRowsOf = (view: View, stackId: number): PolicyRow[] =>
-  storesPolicy(view)
-    ? view.all(`SELECT ${COLUMNS} FROM ${POLICY_TABLE} c WHERE c.set_id = ? AND ${IS_POLICY} ORDER BY c.key`, stackId)
-    : [];
+  view.all(`SELECT ${COLUMNS} FROM ${POLICY_TABLE} c WHERE c.set_id = ? AND ${IS_POLICY} ORDER BY c.key`, stackId);
 
 const configOf = (rows: readonly PolicyRow[]): ConfigMap => Object.fromEntries(rows.map(({ key, value }) => [key, value]));
 
@@ -48,7 +42,7 @@ export function patchPolicy(tx: Tx, stackId: number, changes: ConfigMap, { isAdo
 
 /** With its series of backups, so that a later stack of its name begins its own. */
 export function deletePolicy(tx: Tx, stackId: number): void {
-  for (const table of storesPolicy(tx) ? [POLICY_TABLE, 'stack_series'] : []) tx.run(`DELETE FROM ${table} WHERE set_id = ?`, stackId);
+  for (const table of [POLICY_TABLE, 'stack_series']) tx.run(`DELETE FROM ${table} WHERE set_id = ?`, stackId);
 }
 
 export const upgradedStackIds = (view: View, count: number): number[] =>
@@ -70,8 +64,7 @@ const IS_SERVICE = `m.key = '${APPLY_KEYS.set}'
     OR EXISTS (SELECT 1 FROM renamed_services r WHERE r.instance_id = service.id AND r.mark = m.value))`;
 
 /** @param condition On the columns `key` and `value`. @param instanceId An expression that limits it to one instance. */
-export function selectServicesWith(view: View, condition: string, instanceId?: string): string {
-  if (!storesPolicy(view)) return 'SELECT NULL AS id WHERE 0';
+export function selectServicesWith(condition: string, instanceId?: string): string {
   return `SELECT m.instance_id AS id FROM ${SERVICES} WHERE ${IS_SERVICE} ${instanceId === undefined ? '' : `AND m.instance_id = ${instanceId}`}
     AND EXISTS (SELECT 1 FROM ${POLICY_TABLE} WHERE set_id = s.id AND ${condition})`;
 }
@@ -109,7 +102,6 @@ export function borrowsRetention(view: View, { id, config, stackConfig }: Servic
  * @param ofProfiles What its profiles give it.
  */
 export function policyOfService(view: View, instanceId: number, own: ConfigMap, ofProfiles: ConfigMap): ConfigMap {
-  if (!storesPolicy(view)) return {};
   const sql = `SELECT ${COLUMNS} FROM ${SERVICES} CROSS JOIN ${POLICY_TABLE} c ON c.set_id = s.id
     WHERE m.instance_id = ? AND ${IS_SERVICE} AND ${IS_POLICY} ORDER BY c.key`;
   // A neighbour's keys give way to a profile. With a repository of its own and no `backups.keep`, a service keeps all its backups.

@@ -1,6 +1,5 @@
 import type { StackRevision, StackSource } from '@incus/api/server/stack-source.js';
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
 import { findStackById } from './stacks.repository.js';
 
 /** Of one stack. The newest revision, and those that a rollback needs, stay beyond that. */
@@ -9,7 +8,6 @@ const HISTORY = { revisions: 10, bytes: 1024 * 1024 };
 type Row = Omit<StackRevision, 'has_source'> & { bytes: number };
 
 function rowsOf(view: View, setId: number): Row[] {
-  if (!hasTable(view, 'stack_revisions')) return [];
   return view.all<Row>(
     `SELECT revision, created_at, author, restores, ifnull(octet_length(source), 0) AS bytes
     FROM stack_revisions WHERE set_id = ? ORDER BY revision DESC`,
@@ -25,7 +23,6 @@ export const listStackRevisions = (view: View, setId: number): StackRevision[] =
 export const latestRevisionOf = (view: View, setId: number): number => rowsOf(view, setId)[0]?.revision ?? 0;
 
 export function findStackSource(view: View, setId: number, revision: number): StackSource | null {
-  if (!hasTable(view, 'stack_revisions')) return null;
   const row = view.get<{ source: string | null }>('SELECT source FROM stack_revisions WHERE set_id = ? AND revision = ?', setId, revision);
   return JSON.parse(row?.source ?? 'null') as StackSource | null;
 }
@@ -38,7 +35,7 @@ export interface NewRevision extends Pick<StackRevision, 'created_at' | 'author'
 /** Does nothing if the newest revision has the same source. */
 export function addStackRevision(tx: Tx, setId: number, { source, created_at, author, restores }: NewRevision): void {
   const set = findStackById(tx, setId);
-  if (set === undefined || !hasTable(tx, 'stack_revisions')) return;
+  if (set === undefined) return;
   const latest = latestRevisionOf(tx, setId);
   const text = JSON.stringify(source);
   if (text === JSON.stringify(findStackSource(tx, setId, latest))) return;
@@ -58,7 +55,6 @@ function pruneHistory(tx: Tx, setId: number, needed: readonly (number | undefine
 
 /** Each as `PROJECT/SET`. */
 export function listStacksWithFiles(view: View): string[] {
-  if (!hasTable(view, 'stack_revisions')) return [];
   const sql = `SELECT p.name || '/' || s.name AS name FROM applied_sets s JOIN projects p ON p.id = s.project_id
     WHERE EXISTS (SELECT 1 FROM stack_revisions WHERE set_id = s.id AND source IS NOT NULL) ORDER BY s.id`;
   return view.all<{ name: string }>(sql).map(({ name }) => name);
@@ -68,5 +64,5 @@ export const hasStackFiles = (view: View, setId: number): boolean => rowsOf(view
 
 /** The revisions stay, because checkpoints name them. */
 export function deleteStackFiles(tx: Tx, setId: number): void {
-  if (hasTable(tx, 'stack_revisions')) tx.run('UPDATE stack_revisions SET source = NULL WHERE set_id = ?', setId);
+  tx.run('UPDATE stack_revisions SET source = NULL WHERE set_id = ?', setId);
 }

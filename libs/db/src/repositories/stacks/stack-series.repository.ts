@@ -13,7 +13,6 @@ import {
 } from '../backups/backup-jobs.repository.js';
 import { finalKeepOf } from '../backups/backup-records.repository.js';
 import { findSeries, takeSeries } from '../backups/backup-series.repository.js';
-import { hasTable } from '../core/has-table.js';
 import { borrowsRetention, leadingServiceId, mayBeService, type Service, stackIdOfService } from './stack-policy.repository.js';
 
 /** Which of its backups the stack prunes when its service is gone: all, those that are `by_stack`, or none. */
@@ -24,14 +23,11 @@ export interface FormerSeries {
   readonly retention: Retention;
 }
 
-/** False while the cluster has members of release 0.4.0. */
-const storesSeries = (view: View): boolean => hasTable(view, 'stack_series');
-
 const IS_FREE = 'NOT EXISTS (SELECT 1 FROM backup_series WHERE name = stack_series.series)';
 
 /** @returns Undefined for an instance that is no service. */
 const stackIdOf = (view: View, { id, config }: Pick<Service, 'id' | 'config'>): number | undefined =>
-  mayBeService(config[APPLY_KEYS.set]) && storesSeries(view) ? stackIdOfService(view, id) : undefined;
+  mayBeService(config[APPLY_KEYS.set]) ? stackIdOfService(view, id) : undefined;
 
 /** As in the file of the stack. The mark ends with the link of the instance. */
 const serviceNameIn = (config: ConfigMap): string =>
@@ -77,8 +73,7 @@ export function keepSeriesInStack(tx: Tx, service: Expanded): void {
 
 /** For an instance that leaves its project. A later service must not reach the backups that it makes there. */
 export function takeSeriesOutOfStack(tx: Tx, instanceId: number): void {
-  if (storesSeries(tx))
-    tx.run('DELETE FROM stack_series WHERE series IN (SELECT name FROM backup_series WHERE instance_id = ?)', instanceId);
+  tx.run('DELETE FROM stack_series WHERE series IN (SELECT name FROM backup_series WHERE instance_id = ?)', instanceId);
 }
 
 const jobsIn = ({ jobs }: { readonly jobs: string }): BackupJobRecord[] => JSON.parse(jobs) as BackupJobRecord[];
@@ -115,10 +110,8 @@ export function coveredByStack(
 }
 
 export const seriesOfStack = (view: View, stackId: number): string[] =>
-  storesSeries(view)
-    ? view.all<{ series: string }>('SELECT series FROM stack_series WHERE set_id = ? ORDER BY id', stackId).map(({ series }) => series)
-    : [];
+  view.all<{ series: string }>('SELECT series FROM stack_series WHERE set_id = ? ORDER BY id', stackId).map(({ series }) => series);
 
 /** Those of all stacks that no instance has. */
 export const listFormerSeries = (view: View): FormerSeries[] =>
-  storesSeries(view) ? view.all(`SELECT series, retention FROM stack_series WHERE ${IS_FREE} ORDER BY id`) : [];
+  view.all(`SELECT series, retention FROM stack_series WHERE ${IS_FREE} ORDER BY id`);

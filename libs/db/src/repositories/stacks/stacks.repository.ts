@@ -4,7 +4,6 @@ import { Fault } from '@incus/base/fault.js';
 import type { ApplyName, ApplyObject } from '@incus/api/server/apply.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
 import { getProject } from '../projects/projects.repository.js';
 import type { StackDisk } from '@incus/api/server/stack-data.js';
 
@@ -116,9 +115,7 @@ export interface StackRecord {
 type JsonColumn = 'written' | 'checkpoints';
 type Row = Omit<StackRecord, JsonColumn> & Record<JsonColumn, string>;
 
-/** None while the cluster has members of release 0.2.0. */
 function select(view: View, where: string, ...values: readonly (string | number)[]): StackRecord[] {
-  if (!hasTable(view, 'applied_sets')) return [];
   const sql = `SELECT s.id, p.name AS project, s.name, s.written, s.checkpoints
     FROM applied_sets s JOIN projects p ON p.id = s.project_id WHERE ${where}`;
   return view.all<Row>(sql, ...values).map((row) => ({

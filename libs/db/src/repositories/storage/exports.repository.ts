@@ -4,7 +4,6 @@ import { quote } from '@incus/api/values/go-text.js';
 import { instancesBackups, storageBucketsBackups, storageVolumesBackups } from '../../entities/all.js';
 import { AMONG_IDS } from '../core/id-lists.js';
 import type { Tx, View } from '../../store/store.js';
-import { hasBucketTables } from './storage-bucket-rows.js';
 
 /** A backup, whatever it is of. */
 export interface BackupRecord {
@@ -55,10 +54,6 @@ const record = (row: Row): BackupRecord => ({
   optimizedStorage: row.optimized_storage === 1,
 });
 
-/** The column comes with schema 24. */
-const hasSizes = (view: View): boolean =>
-  view.get("SELECT 1 FROM pragma_table_info('instances_backups') WHERE name = 'size'") !== undefined;
-
 /** The backups of one kind of owner: the tables are alike but for the names of two columns. */
 export class BackupTable {
   private readonly select: string;
@@ -91,7 +86,6 @@ export class BackupTable {
   /** Of the owners that a cluster member has. */
   ofMember(view: View, nodeId: number): BackupRecord[] {
     const { owners, ownerId } = this.columns;
-    if (owners === 'storage_buckets' && !hasBucketTables(view)) return [];
     const member = owners === 'storage_buckets' ? 'IFNULL(o.node_id, b.node_id)' : 'o.node_id';
     const rows = view.all<Row>(`${this.select} JOIN ${owners} o ON o.id = b.${ownerId} WHERE ${member} = ? ${this.inOrder}`, nodeId);
     return rows.map(record);
@@ -132,20 +126,20 @@ export class BackupTable {
     return id;
   }
 
-  /** A file of an earlier release, or from before the schema step, has no size until {@link setSize}. */
+  /** A file of an earlier release has no size until {@link setSize}. */
   lacksSize(view: View, id: number): boolean {
-    return hasSizes(view) && view.get(`SELECT 1 FROM ${this.columns.table} WHERE id = ? AND size IS NULL`, id) !== undefined;
+    return view.get(`SELECT 1 FROM ${this.columns.table} WHERE id = ? AND size IS NULL`, id) !== undefined;
   }
 
   setSize(tx: Tx, id: number, bytes: number): void {
-    if (hasSizes(tx)) tx.run(`UPDATE ${this.columns.table} SET size = ? WHERE id = ?`, bytes, id);
+    tx.run(`UPDATE ${this.columns.table} SET size = ? WHERE id = ?`, bytes, id);
   }
 
   /** The bytes of the files of one owner, or of all owners in one project. */
   bytesOf(view: View, column: 'id' | 'project_id', id: number): number {
     const { table, owners, ownerId } = this.columns;
     const sql = `SELECT SUM(b.size) AS bytes FROM ${table} b JOIN ${owners} o ON o.id = b.${ownerId} WHERE o.${column} = ?`;
-    return hasSizes(view) ? (view.get<{ bytes: number | null }>(sql, id)?.bytes ?? 0) : 0;
+    return view.get<{ bytes: number | null }>(sql, id)?.bytes ?? 0;
   }
 
   async rename(tx: Tx, id: number, ownerName: string, name: string): Promise<void> {

@@ -8,7 +8,6 @@ import type { CommitCheck, Tx, View } from '../../store/store.types.js';
 import { unmarked } from '../admission/deleted-volumes.js';
 import { type DiskOwner, DiskVolumes, holdersOf, ownersOfSource, sourceRange, volumeDisks } from '../admission/disk-volumes.js';
 import { devicesJson, parseDevices } from '../core/config-rows.js';
-import { hasTable } from '../core/has-table.js';
 import { setSnapshotDevices } from '../instances/instance-snapshots.repository.js';
 import { TYPES } from './storage-volume-rows.js';
 import { marked } from './volume-users.js';
@@ -85,7 +84,7 @@ export const SNAPSHOTS_KEEP_VOLUMES: CommitCheck = {
   tables: ['instances', 'storage_volumes'],
   run(before, after, changes) {
     const moves = changes.filter(hasNewPlace);
-    if (moves.length === 0 || !hasTable(after, 'snapshots_absent_volumes')) return;
+    if (moves.length === 0) return;
     recordAbsent(before, after, moves);
     markNamesakes(after, moves);
   },

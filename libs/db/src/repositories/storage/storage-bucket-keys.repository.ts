@@ -2,7 +2,6 @@ import { conflict, invalid, notFound } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import type { StorageBucketKey } from '@incus/api/storage/storage-bucket.js';
 import type { Tx, View } from '../../store/store.js';
-import { hasBucketTables } from './storage-bucket-rows.js';
 
 /** A bucket and its keys are one change of the database when they are imported, or move with a server. */
 const KEYS_MAX = 1000;
@@ -75,7 +74,6 @@ export interface BucketGrant {
 
 /** The keys of all buckets of a member. */
 export function grantsOn(view: View, nodeId: number): BucketGrant[] {
-  if (!hasBucketTables(view)) return [];
   return view.all(
     `SELECT b.id AS bucketId, k.access_key AS accessKey, k.secret_key AS secretKey, k.role FROM storage_buckets_keys k
      JOIN storage_buckets b ON b.id = k.storage_bucket_id WHERE b.node_id = ? ORDER BY k.id`,

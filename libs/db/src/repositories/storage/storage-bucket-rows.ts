@@ -19,7 +19,7 @@ export interface BucketRecord extends BucketName {
   readonly config: ConfigMap;
 }
 
-/** They are missing until the upgrade to schema 23 is finalized. */
+/** For a database file that is not migrated: that of a takeover's source, or one that is read before the store opens. */
 export const hasBucketTables = (view: Pick<View, 'all'>): boolean => hasTable(view, 'storage_buckets');
 
 const COLUMNS = { id: 'b.id', pool: 's.name', project: 'p.name', projectId: 'p.id', name: 'b.name', nodeId: 'b.node_id' } as const;
@@ -33,7 +33,6 @@ export function listBuckets(
   view: View,
   filter: { readonly [Field in keyof typeof COLUMNS]?: string | number | undefined },
 ): BucketRecord[] {
-  if (!hasBucketTables(view)) return [];
   const fields = (Object.keys(COLUMNS) as (keyof typeof COLUMNS)[]).filter((field) => filter[field] !== undefined);
   const where = ['1', ...fields.map((field) => `${COLUMNS[field]} = ?`)].join(' AND ');
   return view

@@ -62,7 +62,7 @@ export class NetworkPorts<Nic extends NicReservation = NicReservation> {
   }
 
   /** Empty for a NIC without an address. */
-  portsOf(nics: readonly Nic[], { project, overlay }: Pick<NetworkSpec, 'project' | 'overlay'>): OvnPort[] {
+  portsOf(nics: readonly Nic[], { project }: Pick<NetworkSpec, 'project'>): OvnPort[] {
     return nics.flatMap((nic) => {
       const addresses = this.addresses.get(nic);
       if (addresses === undefined) return [];
@@ -70,7 +70,7 @@ export class NetworkPorts<Nic extends NicReservation = NicReservation> {
       const dnsName = nic.dnsName.endsWith(`.${project}`) ? nic.dnsName.slice(0, nic.dnsName.indexOf('.')) : nic.dnsName;
       const config = canonicalConfig(nic.config ?? {});
       const parent = config['nested'] ? { parent: this.nameOf({ ...nic, device: config['nested'] }) } : {};
-      const own = overlay?.hasProjectDomains === true && dnsName.includes('.') ? { project: dnsName.slice(dnsName.indexOf('.') + 1) } : {};
+      const own = dnsName.includes('.') ? { project: dnsName.slice(dnsName.indexOf('.') + 1) } : {};
       return { name: this.nameOf(nic), dnsName, ...own, hwaddr: nic.hwaddr, config, ...addresses, ...parent };
     });
   }

@@ -55,8 +55,6 @@ export class HistoryController {
 
   private async ask<T>(node: NodeRecord, path: string, caller: Caller): Promise<T> {
     const { peers } = this;
-    if (!peers.gate.hasOn(node, 'operationHistory'))
-      throw notFound(`Member ${quote(node.name)} runs version ${peers.versionOf(node)}, which keeps no ended operations`);
     if (!peers.isReachable(node)) throw new Fault('unavailable', `Member ${quote(node.name)} is offline`);
     return peers.ask<T>(node, { method: 'GET', path, timeoutMs: BUDGET_MS }, caller);
   }

@@ -15,7 +15,6 @@ import { parseRegistry } from '@incus/api/images/oci-reference.js';
 import { Locks } from '@incus/base/locks.js';
 import { Skopeo } from '@incus/drivers/image/oci/skopeo.js';
 import { Settings } from '../../../core/config/settings.js';
-import { type Peers, PeersOf } from '../../../core/member/peers.js';
 import { WorkScheduler } from '../../../core/operations/work-scheduler.js';
 import { OciServer } from './oci-server.js';
 
@@ -28,7 +27,6 @@ export class RemoteServers {
   constructor(
     @StoreOf private readonly store: Store,
     @Settings private readonly settings: Settings,
-    @PeersOf private readonly peers: Peers,
     @Inject(WorkScheduler) private readonly scheduler: WorkScheduler,
   ) {}
 
@@ -64,7 +62,6 @@ export class RemoteServers {
   }
 
   private registry(project: string, { server, certificate }: RemotePlace): RemoteServer {
-    this.peers.gate.require('ociImages', 'use an OCI registry');
     const registry = parseRegistry(server);
     this.store.readNow((view) => requireImageServer(view, project, `https://${registry.host}`));
     const { images: scratch, sidecar } = this.settings.paths;

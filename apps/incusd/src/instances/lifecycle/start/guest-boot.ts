@@ -7,7 +7,6 @@ import type { InstanceHandle } from '@incus/drivers/instance/driver.js';
 import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { clock } from '../../../core/clock.js';
-import { type Peers, PeersOf } from '../../../core/member/peers.js';
 import { LocalStoreOf } from '../../../core/store.port.js';
 import { InstanceRuntime } from '../../core/instance-runtime.js';
 import { StartupSnapshots } from '../../core/startup-snapshots.port.js';
@@ -31,7 +30,6 @@ export class GuestBoot {
     @Inject(SavedMemory) private readonly memory: SavedMemory,
     @Inject(ClusterCpus) private readonly cpus: ClusterCpus,
     @StartupSnapshots private readonly snapshots: StartupSnapshots,
-    @PeersOf private readonly peers: Peers,
     @LocalStoreOf private readonly local: LocalStore,
   ) {}
 
@@ -62,11 +60,11 @@ export class GuestBoot {
     return handle;
   }
 
-  /** A VM gets the hardware of this release when the upgrade is finalized, and the patch has marked the VMs whose devices would move. */
+  /** A VM gets the hardware of this release once the patch has marked the VMs whose devices would move. */
   private async withHardware(instance: InstanceRecord, spec: InstanceSpec): Promise<InstanceSpec> {
     if (spec.type !== 'virtual-machine') return spec;
-    const isUpgraded = this.peers.gate.has('vmHardware') && !this.local.pendingPatches().includes('x_vm_hardware');
+    const isPatched = !this.local.pendingPatches().includes('x_vm_hardware');
     const isForeign = (spec.config[VM_HARDWARE_KEY] || FIRST_VM_HARDWARE) !== FIRST_VM_HARDWARE;
-    return isUpgraded || isForeign ? this.cpus.withModel(instance, spec) : { ...spec, bootsAsFirstRelease: true };
+    return isPatched || isForeign ? this.cpus.withModel(instance, spec) : { ...spec, bootsAsFirstRelease: true };
   }
 }

@@ -70,7 +70,6 @@ export class LiveMoves {
 
   /** As {@link check}, for a migration to a different server, which sees no pool of this one. */
   checkForServer(instance: InstanceRecord): void {
-    this.requireServerMigration();
     this.checkGuest(instance);
     requireMovable(instance, () => false);
   }
@@ -78,11 +77,6 @@ export class LiveMoves {
   private checkGuest(instance: InstanceRecord): void {
     this.driverOf(instance);
     if (this.runtime.isFrozen(instance.id)) throw invalid('A frozen instance cannot be live-migrated: resume it first');
-  }
-
-  /** At both ends. @throws Fault `invalid` until an upgrade is finalized */
-  requireServerMigration(): void {
-    this.peers.gate.require('liveMigrationBetweenServers', 'live-migrate a VM between servers');
   }
 
   /** Sends the memory and, unless the target sees it, the root disk. Resolves when the VM is paused at both ends. */

@@ -94,7 +94,6 @@ export class ServerHandover {
     create: () => Promise<{ readonly released: Promise<void> }>,
     cancelled: AbortSignal,
   ): Promise<void> {
-    this.live.requireServerMigration();
     let end = moveEnd('arrival', volume, notOurs(instance));
     await this.ends.begin(end);
     const { released } = await create().catch(async (error: unknown) => {

@@ -211,11 +211,9 @@ function maintenance({ name, state }: Member): Finding[] {
 
 export const versions: Check = ({ members, isFinalized }) => {
   const releases = [...new Set(members.map(({ version }) => version))].sort();
-  const unchecked = members.filter(({ answer }) => answer.kind === 'older');
-  if (releases.length > 1 || unchecked.length > 0) {
+  if (releases.length > 1) {
     const groups = releases.map((release) => `${release} on ${namesOf(members.filter(({ version }) => version === release))}`);
-    const gap = unchecked.length === 0 ? '' : `. Disks, pools, clocks and instances of ${namesOf(unchecked)} cannot be checked`;
-    const message = `Members run different versions: ${groups.join('; ')}${gap}`;
+    const message = `Members run different versions: ${groups.join('; ')}`;
     return [
       {
         x_code: 'versions-differ',

@@ -40,7 +40,6 @@ const isDiskChecked = ({ members, self }: ClusterFacts, member: string): boolean
 export const isFinding = ({ kind }: WarningRecord): boolean =>
   (WARNING_TYPES[kind].severity === 'high' || kind === 'autostartFailure') && kind !== 'backupFailed';
 
-/** Warnings are all that is known about the objects on members of older releases. */
 export const warnings: Check = (facts) =>
   facts.warnings
     .filter((warning) => isFinding(warning) && !isLastingWarning(warning.kind) && warning.kind !== 'differencesFound')

@@ -26,8 +26,6 @@ export type Answer =
     }
   /** Its system disk does not answer, so it was not asked. */
   | { readonly kind: 'stalled'; readonly instances: readonly { readonly project: string; readonly name: string }[] }
-  /** Its release has no health checks. */
-  | { readonly kind: 'older' }
   | { readonly kind: 'error'; readonly message: string };
 
 export interface Member {

@@ -64,7 +64,6 @@ export class MemberSurvey {
     if (this.isStalled(node)) return this.stall(node);
     // A call would wait for a member that restarts.
     if (!this.peers.isReachable(node) || (!isSelf && isPaused(this.peers.presenceOf(node)))) return this.silence(node);
-    if (!isSelf && !this.peers.gate.answers(node, 'health')) return { kind: 'older' };
     const askedMs = clock.nowMs();
     try {
       const facts = await (isSelf ? this.own.read() : this.peers.call(node, 'health', undefined, { timeoutMs: MEMBER_MS }));

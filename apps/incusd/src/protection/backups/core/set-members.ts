@@ -2,7 +2,6 @@
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { View } from '@incus/db/store/store.types.js';
-import { hasTable } from '@incus/db/repositories/core/has-table.js';
 import { type Mount, mountsOf, stackOf } from '../../../projects/stacks/workloads.js';
 
 export interface AttachedVolume {
@@ -33,6 +32,3 @@ export function volumesIn(mounts: readonly Mount[]): AttachedVolume[] {
 export const isInSet = ({ expandedConfig }: InstanceRecord, { dependent, volume }: AttachedVolume, isScheduled: boolean): boolean =>
   (dependent || ['attached', 'stack'].includes(expandedConfig['backups.volumes'] ?? '')) &&
   !(isScheduled && volume.config['backups.schedule'] === '@never');
-
-/** Release 0.3.0 would neither prune the backups of further services nor leave their schedules to one of them. */
-export const hasStackBackups = (view: View): boolean => hasTable(view, 'stack_revisions');

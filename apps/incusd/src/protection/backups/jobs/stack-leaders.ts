@@ -2,7 +2,7 @@
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { stackNameOf } from '../../../projects/stacks/stack-services.js';
-import { hasStackBackups, holdsStack } from '../core/set-members.js';
+import { holdsStack } from '../core/set-members.js';
 import type { AnySubject } from '../core/subjects.js';
 
 export const BACKUP_KEY = 'backups.schedule';
@@ -15,7 +15,7 @@ export const isOfStack = ({ config, stackConfig }: InstanceRecord, key: string):
 
 /** The oldest with a backup schedule of its own leads, or else the oldest. For a drill, one with its own drill schedule comes first. */
 export function stackLeaders(view: View, subjects: readonly AnySubject[]): Readonly<Record<'backups' | 'drills', Leaders>> {
-  const services = (hasStackBackups(view) ? subjects : []).flatMap((subject) => {
+  const services = subjects.flatMap((subject) => {
     if (subject.kind !== 'instance' || !holdsStack(subject.instance)) return [];
     const set = stackNameOf(view, subject.instance);
     return set === undefined ? [] : [{ ...subject.instance, set }];

@@ -1,7 +1,7 @@
-import { findSeries, hasSeriesTable, seriesHoldersOf, takeSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
+import { findSeries, seriesHoldersOf, takeSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { listContents } from '../core/repository-contents.js';
-import { claimsOf, derivedSeries, newSeries } from '../core/series.js';
+import { claimsOf, newSeries } from '../core/series.js';
 import type { WorkOrder } from '../core/work-order.js';
 import type { AnySubject } from '../core/subjects.js';
 
@@ -11,7 +11,6 @@ export async function seriesFor(
   { subject, parent }: { readonly subject: AnySubject; readonly parent?: string | undefined },
   order: WorkOrder,
 ): Promise<string> {
-  if (!store.readNow(hasSeriesTable)) return derivedSeries(subject);
   const stored = store.readNow((view) => findSeries(view, subject));
   if (stored !== undefined) return stored.name;
   const [holder] = store.readNow((view) => seriesHoldersOf(view, subject.kind, [subject.id]));

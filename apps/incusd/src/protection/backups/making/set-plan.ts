@@ -7,7 +7,7 @@ import type { InstanceRecord } from '@incus/db/repositories/instances/instances.
 import { type Mount, mountsOf, stackOf } from '../../../projects/stacks/workloads.js';
 import { hasDisk, instanceSubject, type Subject, volumeSubject } from '../core/subjects.js';
 import type { BackupOrder } from '../core/work-order.js';
-import { hasStackBackups, holdsStack, instancesOfSet, isInSet, mountsOfSet, volumesIn } from '../core/set-members.js';
+import { holdsStack, instancesOfSet, isInSet, mountsOfSet, volumesIn } from '../core/set-members.js';
 import { demandBackupsOf, objectOf, requireGiven } from '../core/backup-rights.js';
 import { includedPaths, uncoveredPaths } from '../core/host-data.js';
 import type { Caller } from '../../../core/access/caller.js';
@@ -99,7 +99,7 @@ const mayBackUp = (caller: Caller | undefined, instance: InstanceRecord): boolea
   caller === undefined || may(caller, 'can_manage_backups', objectOf(instanceSubject(instance)));
 
 function planStack(view: View, instance: InstanceRecord, order: Order): StackPlan<Planned> | undefined {
-  const set = holdsStack(instance) && hasStackBackups(view) ? stackNameOf(view, instance) : undefined;
+  const set = holdsStack(instance) ? stackNameOf(view, instance) : undefined;
   if (set === undefined) return undefined;
   const services = stackOf(view, instance);
   // The definition has the secrets of all services.

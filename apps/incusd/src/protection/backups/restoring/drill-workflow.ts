@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
-import { type Peers, PeersOf } from '../../../core/member/peers.js';
 import type { WorkflowKind } from '../../../core/workflows/workflow-kind.js';
 import { Workflows } from '../../../core/workflows/workflows.js';
 import { ScratchInstances } from './scratch-instances.js';
@@ -35,12 +34,10 @@ export class DrillWorkflow {
     @Inject(Workflows) private readonly workflows: Workflows,
     @Inject(ScratchInstances) private readonly scratch: ScratchInstances,
     @Inject(DrillSandboxes) private readonly sandboxes: DrillSandboxes,
-    @PeersOf private readonly peers: Peers,
   ) {}
 
   run(project: string, needsNetwork: boolean, work: (name: string, sandbox: Sandbox) => Promise<void>): Promise<void> {
     const name = `trial-${randomBytes(8).toString('hex')}`;
-    if (!this.peers.gate.has('workflows')) return this.scratch.withMarkerFile(name, () => work(name, { project, network: undefined }));
     const trial = async (): Promise<void> => work(name, await this.sandboxes.create(name, project, needsNetwork));
     return this.workflows.run(this.kind, { project, objects: () => [], state: { name }, context: undefined, request: trial });
   }

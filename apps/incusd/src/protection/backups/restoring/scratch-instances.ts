@@ -13,13 +13,11 @@ import { InstanceDeleteService } from '../../../instances/update/instance-delete
 import { StorageVolumesService } from '../../../storage/custom-volumes/storage-volumes.service.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { isScratch } from '../core/subjects.js';
-import { mkdir, readdir, rm, syncPath, writeFile } from '@incus/drivers/host/lanes/files.js';
+import { readdir, rm } from '@incus/drivers/host/lanes/files.js';
 
 /** Deletes scratch instances with their volumes. */
 @Injectable()
 export class ScratchInstances {
-  private readonly underway = new Set<string>();
-
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(Settings.token) private readonly settings: Settings,
@@ -29,24 +27,11 @@ export class ScratchInstances {
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
   ) {}
 
-  /** While the cluster has members of release 0.3.0, it has no table of workflows. A file then outlives a crash. */
-  async withMarkerFile(name: string, work: (name: string) => Promise<void>): Promise<void> {
-    this.underway.add(name);
-    try {
-      await mkdir(this.folder, { recursive: true, mode: 0o700 });
-      await writeFile(join(this.folder, name), '', { flush: true });
-      await syncPath(this.folder);
-      await work(name);
-    } finally {
-      await this.remove(name).finally(() => this.underway.delete(name));
-    }
-  }
-
-  /** Deletes those that have a marker file. A user can protect one against deletion, which must not keep the others. */
+  /** Deletes those that release 0.3.0 has left with a marker file. One that is protected against deletion must not keep the others. */
   async sweep(): Promise<void> {
     const failures: unknown[] = [];
     for (const name of (await ifPresent(readdir(this.folder))) ?? [])
-      if (!this.underway.has(name)) await this.remove(name).catch((error: unknown) => failures.push(error));
+      await this.remove(name).catch((error: unknown) => failures.push(error));
     if (failures.length > 0) throw failures[0];
   }
 

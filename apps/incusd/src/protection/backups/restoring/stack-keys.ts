@@ -6,13 +6,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { Fault } from '@incus/base/fault.js';
 import { getBackupRepository } from '@incus/db/repositories/backups/backup-repositories.repository.js';
-import {
-  patchPolicy,
-  type PolicyRow,
-  policyOf,
-  policyRowsOf,
-  storesPolicy,
-} from '@incus/db/repositories/stacks/stack-policy.repository.js';
+import { patchPolicy, type PolicyRow, policyOf, policyRowsOf } from '@incus/db/repositories/stacks/stack-policy.repository.js';
 import { findStack, insertStack } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { instancesOfStack } from '../../../projects/stacks/policy-adoption.js';
@@ -92,7 +86,6 @@ function widerKeep(store: Store, { project, found, policy }: StackKeysOrder, wor
 
 /** Nothing in a repository is trusted, so these are the checks of `incus stack set`. */
 function obstacleOf(view: View, stackId: number, family: PolicyFamily, wanted: ConfigMap): string | undefined {
-  if (!storesPolicy(view)) return 'The upgrade of the cluster is not finished';
   try {
     checkPolicyKeys(wanted);
     requirePolicyAllowed(view, instancesOfStack(view, stackId), {}, wanted, wanted);

@@ -4,7 +4,6 @@ import { shortBackupId } from '@incus/db/repositories/backups/backup-records.rep
 import { forgetSnapshots, saveMark } from '@incus/drivers/restic/restic-upkeep.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { type EventHub, EventHubOf, lifecycleEvent } from '../../../core/events/event-hub.js';
-import { type Peers, PeersOf } from '../../../core/member/peers.js';
 import type { Operation } from '../../../core/operations/operation.js';
 import { OperationsService } from '../../../core/operations/operations.service.js';
 import type { FoundBackup } from '../core/backup-catalog.js';
@@ -19,12 +18,10 @@ export class BackupProtections {
   constructor(
     @Inject(OperationsService) private readonly operations: OperationsService,
     @Inject(ResticRunner) private readonly restics: ResticRunner,
-    @PeersOf private readonly peers: Peers,
     @EventHubOf private readonly events: EventHub,
   ) {}
 
   begin(caller: Caller, { repository, restic, contents, backup }: FoundBackup, protects: boolean): Operation {
-    this.peers.gate.require('backupSets', 'protect a backup');
     const { id, type, project, name } = backup;
     const marks = contents.snapshots.filter((snapshot) => protectedBy(snapshot) === id).map((mark) => mark.id);
     return this.operations.begin(caller, {

@@ -82,8 +82,7 @@ export class ReplicaSweeper {
     // After a restore of the database, the only complete copy may have a mark that the row does not know.
     if (plan !== undefined && row.takenAt !== undefined && !trees.some(({ label }) => label === row.mark)) return;
     // A failover may count on these volumes for as long as the row lists them. This leaves them to a remnant.
-    if (plan === undefined && this.store.readNow((view) => passableVolumes(view, row)).length > 0)
-      await this.locks.commit(row.id, (tx) => changeReplica(tx, row, NO_COPY));
+    if (plan === undefined && passableVolumes(row).length > 0) await this.locks.commit(row.id, (tx) => changeReplica(tx, row, NO_COPY));
     if (plan !== undefined && trees.length === 0) return;
     const pinned = this.store.readNow((view) => pinnedVolumes(view, row));
     for (const tree of trees.filter((one) => !pinned.some((volume) => isTreeOf(one, volume))))

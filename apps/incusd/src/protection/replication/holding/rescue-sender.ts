@@ -35,10 +35,6 @@ export class RescueSender {
       if (trees === undefined) continue;
       const [isHere, hasLeft] = [(await trees.find(DIVERGED)) !== undefined, (await trees.leftSnapshots(row)).length > 0];
       if (!isHere && !hasLeft) continue;
-      // An older member would take the snapshots and discard them.
-      const receiver = this.peers.find(instance?.nodeId ?? 0);
-      if (hasLeft && receiver !== undefined && !this.peers.gate.hasOn(receiver, 'losslessFailover'))
-        this.peers.gate.require('losslessFailover', 'bring back the snapshots that a failover left behind');
       const now = this.store.readNow((view) => findVolumeById(view, volume.id));
       if (isHere && instance !== undefined && now?.nodeId === instance.nodeId) sent.push(trees);
       else if (!(await this.strays.keep(row, trees)))

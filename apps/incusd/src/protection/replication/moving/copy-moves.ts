@@ -70,9 +70,8 @@ export class CopyMoves {
 
   private async choose(id: number, target: NodeRecord, options: MoveOptions) {
     const { isRefresh = false } = options;
-    if (isRefresh) this.peers.gate.require('replication', 'move an instance with refresh');
     if (isRefresh && !isPlain(options)) throw invalid('Refresh migration cannot change the instance, nor leave out its snapshots');
-    if (target.id === this.thisMember.id || !isPlain(options) || !this.peers.gate.has('replication')) return undefined;
+    if (target.id === this.thisMember.id || !isPlain(options)) return undefined;
     const plan = await this.store.read((view) => planOn(view, id, this.thisMember.id));
     const obstacle = this.store.readNow((view) => volumeObstacle(view, plan, target.id));
     const hasCopy = plan.targets.some((one) => one.id === target.id) && obstacle === undefined;

@@ -8,10 +8,10 @@ import type { Run } from '../../../projects/stacks/stack-operations.js';
 import type { Service } from '../../../projects/stacks/stack-services.js';
 import { servicesIn } from './checkpoint-objects.js';
 import { isRestored } from './checkpoint-record.js';
-import { forAll, freeze, thaw } from './checkpoint-requests.js';
+import { forAll, thaw } from './checkpoint-requests.js';
 import { CheckpointTasks } from './checkpoint-tasks.js';
 
-/** Asks the members of the writers to hold them for a checkpoint. A member of release 0.4.0 gets ordinary requests instead. */
+/** Asks the members of the writers to hold them for a checkpoint. */
 @Injectable()
 export class CheckpointFreezes {
   constructor(
@@ -19,18 +19,16 @@ export class CheckpointFreezes {
     @Inject(CheckpointTasks) private readonly tasks: CheckpointTasks,
   ) {}
 
-  async freeze(run: Run, held: HeldStack, checkpoint: Checkpoint, writers: readonly Service[]): Promise<void> {
-    await forAll(this.membersOf(writers), (member) => {
+  async freeze(held: HeldStack, checkpoint: Checkpoint, writers: readonly Service[]): Promise<void> {
+    await forAll(membersOf(writers), (member) => {
       const instances = writers.flatMap(({ instance }) => (instance.nodeId === member ? [instance.id] : []));
       return this.tasks.run('freeze', held, { ...checkpoint, member }, { instances });
     });
-    await forAll(this.onOlderMembers(writers), ({ object }) => freeze(run, object));
   }
 
   /** @throws Fault `conflict` if they were not frozen until now */
-  async thaw(run: Run, held: HeldStack, checkpoint: Checkpoint, writers: readonly Service[]): Promise<void> {
-    await forAll(this.onOlderMembers(writers), ({ object }) => thaw(run, object));
-    await forAll(this.membersOf(writers), async (member) => {
+  async thaw(held: HeldStack, checkpoint: Checkpoint, writers: readonly Service[]): Promise<void> {
+    await forAll(membersOf(writers), async (member) => {
       if (!(await this.tasks.run('thaw', held, { ...checkpoint, member }))) throw conflict('The services were resumed too early');
     });
   }
@@ -39,15 +37,9 @@ export class CheckpointFreezes {
   async abandon(run: Run, held: HeldStack, checkpoint: Checkpoint): Promise<void> {
     if (isRestored(held.record.checkpoints)) return;
     const services = servicesIn(this.store, held).filter(({ object }) => checkpoint.running.includes(object.name));
-    await forAll(this.membersOf(services), (member) => this.tasks.run('thaw', held, { ...checkpoint, member }));
+    await forAll(membersOf(services), (member) => this.tasks.run('thaw', held, { ...checkpoint, member }));
     await forAll(services, ({ object }) => thaw(run, object));
   }
-
-  private membersOf(services: readonly Service[]): number[] {
-    return [...new Set(services.map(({ instance }) => instance.nodeId))].filter((member) => this.tasks.canFreezeOn(member));
-  }
-
-  private onOlderMembers(services: readonly Service[]): Service[] {
-    return services.filter(({ instance }) => !this.tasks.canFreezeOn(instance.nodeId));
-  }
 }
+
+const membersOf = (services: readonly Service[]): number[] => [...new Set(services.map(({ instance }) => instance.nodeId))];

@@ -65,7 +65,7 @@ export class CheckpointInstant {
     freeze: (run, held, capture) => this.freeze(run, held, capture),
     'snapshot-volumes': (run, _, { checkpoint }) => snapshotVolumes(run, checkpoint),
     'copy-paths': (_, held, capture) => this.copyPaths(held, capture),
-    thaw: (run, held, { checkpoint, writers }) => this.freezes.thaw(run, held, checkpoint, writers),
+    thaw: (_, held, { checkpoint, writers }) => this.freezes.thaw(held, checkpoint, writers),
     'start-stores': (run, _, { restarted }) => startAgain(run, restarted),
     'sync-copies': (_, held, { checkpoint }) => this.tasks.run('release', held, checkpoint),
   };
@@ -119,7 +119,7 @@ export class CheckpointInstant {
     services: readonly Service[],
     paths: readonly string[],
   ): Promise<Checkpoint> {
-    if (!this.tasks.areKnownToAll || services.length === 0) return outline;
+    if (services.length === 0) return outline;
     const located = { ...outline, member: memberOf(services.map(({ instance }) => instance)) };
     const examined = (await this.tasks.run('examine', held, located, { paths })) ?? [];
     for (const { source, obstacle } of examined)
@@ -141,7 +141,7 @@ export class CheckpointInstant {
   private async freeze(run: Run, held: HeldStack, capture: Capture): Promise<void> {
     capture.checkpoint = { ...capture.checkpoint, createdAt: clock.timestamp() };
     capture.writers = (await observe(run, capture.writers)).filter(isRunning);
-    await this.freezes.freeze(run, held, capture.checkpoint, capture.writers);
+    await this.freezes.freeze(held, capture.checkpoint, capture.writers);
   }
 
   private async copyPaths(held: HeldStack, capture: Capture): Promise<void> {

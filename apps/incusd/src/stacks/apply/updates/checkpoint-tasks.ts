@@ -28,15 +28,6 @@ export class CheckpointTasks {
     @Inject(MemberCheckpoints) private readonly here: MemberCheckpoints,
   ) {}
 
-  get areKnownToAll(): boolean {
-    return this.peers.gate.has('checkpointTasks');
-  }
-
-  canFreezeOn(member: number): boolean {
-    const node = this.store.readNow((view) => findNodeById(view, member));
-    return member === this.thisMember.id || (node !== undefined && this.peers.gate.hasOn(node, 'checkpointFreezes'));
-  }
-
   /** @param changes What differs from the checkpoint. @returns Undefined, and does nothing, for a checkpoint without a member */
   async run<Name extends Action>(
     action: Name,

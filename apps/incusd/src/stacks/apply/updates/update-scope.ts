@@ -6,7 +6,6 @@ import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/projec
 import { findNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findStack, type Kept, type KeptData } from '@incus/db/repositories/stacks/stacks.repository.js';
-import { schemaVersion } from '@incus/db/migrations/migrate.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import { customVolumeUsers, type VolumeUser } from '@incus/db/repositories/storage/volume-users.js';
@@ -17,7 +16,6 @@ import { mayRequest } from '../../../projects/stacks/request-rights.js';
 import { objectsOfStacks, type StackObject } from '../../../projects/stacks/stack-objects.js';
 import type { Mount } from '../../../projects/stacks/workloads.js';
 import { sourceOf } from '../../../projects/stacks/host-mounts.js';
-import { NEWER_FEATURES } from '../../../core/member/newer-features.js';
 import { servicesOf } from '../../../projects/stacks/stack-services.js';
 import { hostPathChoices, mountTitle, writableHostDisks, writableMounts } from './covered-mounts.js';
 import { chooseRollback, RESTORES_ALL, type RollbackChoice } from './rollback-choice.js';
@@ -99,8 +97,7 @@ export function updateScope(
   };
   const described = servicesOf(view, caller.project, set, findStack(view, caller.project, set)?.written ?? {});
   const visible = described.filter(({ instance }) => services.some(({ id }) => id === instance.id));
-  const isKnownToAll = schemaVersion(view) >= NEWER_FEATURES.keptData;
-  const choice = isKnownToAll ? chooseRollback({ plan, objects, services: visible, dataOf }) : RESTORES_ALL;
+  const choice = chooseRollback({ plan, objects, services: visible, dataOf });
   const ofChoice = choiceNotes({ project: caller.project, name: set }, nameOf(first), { ...covered, ...choice });
   return { ...covered, ...choice, notes: [...notes, ...ofChoice] };
 }

@@ -10,10 +10,7 @@ import { admitNewBucket, insertBucket, type NewBucket } from '@incus/db/reposito
 import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { withPoolPresets } from '@incus/drivers/storage/config/volume-config.js';
-import { BUCKET_BACKUP_KEYS } from '@incus/api/values/backup-keys.js';
-import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Caller } from '../../../core/access/caller.js';
-import { type Peers, PeersOf } from '../../../core/member/peers.js';
 import { changedLocationKey } from '../../pools/pool-checks.js';
 import { PoolMounts } from '../../pools/pool-mounts.js';
 import { StoreOf } from '../../../core/store.port.js';
@@ -28,23 +25,15 @@ import { BucketStorages } from './bucket-storages.js';
 export class BucketCreation {
   constructor(
     @StoreOf private readonly store: Store,
-    @PeersOf private readonly peers: Peers,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(BucketStorages) private readonly storages: BucketStorages,
   ) {}
 
   /** @throws Fault if the pool cannot get a bucket now */
   requirePool(pool: string): void {
-    this.peers.gate.require('storageBuckets', 'create a storage bucket');
     // Each member would count the size and serialize the writes for itself.
     if (capabilitiesOf(this.mounts.usable(pool)).shared && !this.storages.hasGateway(pool))
       throw invalid('Storage pool does not support buckets: its members share it');
-  }
-
-  /** @throws Fault for a key that members of the previous release refuse */
-  requireKnownKeys(config: ConfigMap): void {
-    const key = BUCKET_BACKUP_KEYS.find((one) => config[one]);
-    if (key !== undefined) this.peers.gate.require('bucketBackups', `set ${key} of a bucket`);
   }
 
   /** Validates a new bucket. @throws Fault */
@@ -56,7 +45,6 @@ export class BucketCreation {
       const { spec } = this.mounts.usable(pool);
       const config = withPoolPresets(spec.config, 'bucket', post.config);
       requireShortLists([config]);
-      this.requireKnownKeys(config);
       validateChanges(config, withPoolPresets(spec.config, 'bucket', {}), (judged) =>
         this.storages.of(pool).validate({ pool, name: post.name, config: judged }),
       );
