@@ -22,7 +22,7 @@ export class MembershipController {
   ) {}
 
   @Serves('departed')
-  async departed({ member, restart = false }: RequestOf<'departed'>): Promise<AnswerTo<'departed'>> {
+  async departed({ member, restart }: RequestOf<'departed'>): Promise<AnswerTo<'departed'>> {
     await this.peers.noteDeparture(member, restart);
     return sync();
   }

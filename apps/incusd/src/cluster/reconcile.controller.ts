@@ -28,7 +28,7 @@ export class ReconcileController {
   @Serves('converge')
   async reconcile({ kind, id }: RequestOf<'converge'>): Promise<AnswerTo<'converge'>> {
     await this.store.caughtUp(CATCH_UP_MS);
-    return sync<readonly ApplyFailure[] | undefined>(await this.converge(kind, id));
+    return sync(await this.converge(kind, id));
   }
 
   private async converge(kind: string, id: number): Promise<readonly ApplyFailure[]> {

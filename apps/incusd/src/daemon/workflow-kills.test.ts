@@ -5,6 +5,7 @@ import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { Stack } from '@incus/api/server/stack.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { LOCKS_TO_WORKFLOWS } from '@incus/db/migrations/0027-release-0.6.js';
 import { listWorkflows } from '@incus/db/repositories/workflows/workflows.repository.js';
 import { Fault } from '@incus/base/fault.js';
 import { type Answer, DaemonSlice } from '../../../../test/fixtures/daemon-slice.js';
@@ -247,6 +248,7 @@ test('an update that release 0.3.0 has left is rolled back', async () => {
     await slice.store.transaction(async (tx) => {
       tx.run('UPDATE applied_sets SET (node_id, operation) = (SELECT node_id, operation FROM workflows)');
       tx.run('DELETE FROM workflows');
+      for (const sql of LOCKS_TO_WORKFLOWS.trim().split(/;\s*/).filter(Boolean)) tx.run(sql);
     });
   };
   await crashAfter(step, () => apply('200'));

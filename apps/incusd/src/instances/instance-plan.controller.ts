@@ -13,7 +13,7 @@ import { SnapshotRestoreService } from './snapshots/snapshot-restore.service.js'
 import { InstanceDeleteService } from './update/instance-delete.service.js';
 import { restoreRequestOf } from './snapshots/restore-planner.js';
 
-/** Says what a change of an instance would do. It has a route of its own, because an older member would ignore a flag and make the change. */
+/** Says what a change of an instance would do. It has a route of its own, because an older server would ignore a flag and make the change. */
 @Controller('1.0/instances')
 export class InstancePlanController {
   constructor(

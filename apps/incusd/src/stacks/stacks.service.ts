@@ -143,7 +143,7 @@ export class StacksService {
   }
 
   private async statusOf(record: StackRecord | undefined, services: readonly StackService[]): Promise<Stack['status']> {
-    const progress = record && (await progressOf(this.store, this.holds, record.id));
+    const progress = record && progressOf(this.store, this.holds, record.id);
     if (progress !== undefined) return progress;
     if (services.length === 0) return 'Down';
     if (services.every(({ status }) => status === 'Stopped' || status === 'Completed')) return 'Stopped';

@@ -18,7 +18,7 @@ export interface UpgradeMember {
   schema: number;
   is_serving: boolean;
   is_leader: boolean;
-  /** Changes when its daemon restarts. Empty for release 0.1.0. */
+  /** Changes when its daemon restarts. Empty until the member is heard. */
   boot: string;
 }
 

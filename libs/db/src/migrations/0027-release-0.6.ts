@@ -8,8 +8,19 @@ DELETE FROM config WHERE key IN ('apply.down_deletes_files', 'apply.exact', 'app
 DELETE FROM config WHERE key = 'cluster.cold_start_wait' AND value = '0';
 `;
 
+/** Release 0.3.0 locked a stack in the stack's own row. A lock that a crash has left becomes a workflow, which its member recovers. */
+export const LOCKS_TO_WORKFLOWS = `
+  INSERT INTO workflows (kind, project_id, node_id, operation, step, state, objects)
+    SELECT 'apply', project_id, node_id, operation, 'change', json_object('snapshot', checkpoints ->> '$.open.snapshot'),
+      json_array(json_object('type', 'set', 'id', id))
+    FROM applied_sets WHERE node_id IS NOT NULL AND id NOT IN
+      (SELECT held.value ->> 'id' FROM workflows w, json_each(w.objects) held WHERE held.value ->> 'type' = 'set')
+    ORDER BY id;
+  UPDATE applied_sets SET node_id = NULL, operation = '' WHERE node_id IS NOT NULL OR operation <> '';
+`;
+
 /** Once it is applied, every member runs release 0.6.0. */
 export const migration: Migration = {
   version: 27,
-  sql: FORMER_DEFAULTS,
+  sql: FORMER_DEFAULTS + LOCKS_TO_WORKFLOWS,
 };

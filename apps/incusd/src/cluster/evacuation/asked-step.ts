@@ -4,7 +4,6 @@ import type { AskedStep } from '../../core/member/internal-calls.js';
 
 /** Steps of a plan, as the member that carries the plan out asks the one that has the instance for them. */
 
-/** A name of its own: members of an older version refuse it, where they would take the instance for a stopped one. */
 const LIVE_MOVE = 'live-move';
 const REFRESH_MOVE = 'refresh-move';
 const GROUP_MOVE = 'group-move';

@@ -21,7 +21,7 @@ export interface Observation {
   readonly sinceHeartbeatMs: number;
   /** The member said that it stops. */
   readonly hasLeft: boolean;
-  /** As the member last said; undefined for release 0.1.0. */
+  /** As the member last said. Undefined until it is heard. */
   readonly phase?: string | undefined;
   /** Since it reported that the disk of its database does not answer. */
   readonly stalledMs?: number;

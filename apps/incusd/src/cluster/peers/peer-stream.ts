@@ -1,7 +1,7 @@
 import type { TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import type { Event } from '@incus/api/server/event.js';
-import { WANTED_HEADER, WANTED_PARAMETER } from '../../core/events/wanted-events.js';
+import { WANTED_PARAMETER } from '../../core/events/wanted-events.js';
 import type { MemberClient } from '../../core/member/member-client.js';
 
 /** The event types taken from other members. Lifecycle events of transactions arrive by the log instead. */
@@ -21,8 +21,6 @@ export class PeerStream {
   private readonly socket: WebSocket;
   /** What the member was last told. */
   private told: string;
-  /** A member of release 0.4.0 sends all types. Undefined until the member has answered. */
-  private isSelective: boolean | undefined;
   /** One for each message that the member has not confirmed, the oldest first. */
   private readonly unconfirmed: (() => void)[] = [];
   private confirmed = Promise.resolve();
@@ -41,7 +39,6 @@ export class PeerStream {
     socket.once('upgrade', (response) => {
       try {
         client.checkPeer(response.socket as TLSSocket);
-        this.isSelective = response.headers[WANTED_HEADER] !== undefined;
       } catch (error) {
         socket.emit('error', error);
       }
@@ -64,13 +61,13 @@ export class PeerStream {
 
   /** Whether the member sends the events of its operations now. */
   get hasOperations(): boolean {
-    return this.isSelective === false || this.wanted.includes('operation');
+    return this.wanted.includes('operation');
   }
 
   /** Resolves when the member knows, or is not connected. */
   want(types: readonly string[]): Promise<void> {
     this.wanted = types;
-    if (this.isSelective !== true || this.socket.readyState !== WebSocket.OPEN || types.join() === this.told) return this.confirmed;
+    if (this.socket.readyState !== WebSocket.OPEN || types.join() === this.told) return this.confirmed;
     this.told = types.join();
     this.socket.send(this.told);
     // The member reads frames in order, so its pong comes after it has acted on the message.

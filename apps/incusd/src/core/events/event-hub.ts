@@ -109,7 +109,7 @@ export class EventHub {
 
   /** What happened on another member. Nothing in it says what is confidential: tokens are, whoever may be meant. */
   relay({ x_owner: owner, ...event }: MemberEvent): void {
-    // It is in this member's copy of the database, too. Members of an older version tell it all the same.
+    // It is in this member's copy of the database, too.
     if (event.revision !== undefined) return;
     const isToken = event.type === 'operation' && (event.metadata as { readonly class?: string } | null)?.class === 'token';
     this.spread(event, { isConfidential: isToken, owner }, true);

@@ -2,9 +2,9 @@
 import type { WebSocket } from 'ws';
 import { listItems } from '@incus/api/values/go-text.js';
 
-/** The types at first, with commas between them. Each message on the stream replaces them. A member of release 0.4.0 sends neither. */
+/** The types at first, with commas between them. Each message on the stream replaces them. */
 export const WANTED_PARAMETER = 'x-wanted';
-/** In the answer to the handshake: this member sends only the wanted types. */
+/** In the answer to the handshake. Without it, a member of release 0.5.0 never changes its types. */
 export const WANTED_HEADER = 'x-incus-wanted';
 
 /**

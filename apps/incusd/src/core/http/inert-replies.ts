@@ -8,7 +8,7 @@ const isBrowser = ({ headers }: IncomingMessage): boolean =>
  * The API delivers files, logs and exports of tenants and guests from the origin of the web console. With these headers a browser
  * neither loads a reply as a script or style sheet, nor runs or frames it as a page of that origin. Other clients get what Incus sends.
  *
- * They are set on Node's response, so they also reach replies that bypass Fastify: files, and replies forwarded from older members.
+ * They are set on Node's response, so they also reach replies that bypass Fastify: files, and replies forwarded from other members.
  */
 export function makeInert(request: IncomingMessage, response: ServerResponse): void {
   if (!isBrowser(request)) return;

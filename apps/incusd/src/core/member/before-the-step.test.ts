@@ -1,7 +1,7 @@
 /** A daemon on the previous release's schema, as during an upgrade that is not finalized. */
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { migrations, OLDEST_SERVED_SCHEMA } from '@incus/db/migrations/all.js';
 import { STORE_RULES } from '@incus/db/store/rules.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
@@ -10,13 +10,14 @@ import { openStore } from '../../../../../test/fixtures/store.js';
 import { problemsOf } from '../../cluster/join/applicant-checks.js';
 import { readSettings } from '../config/settings.js';
 import { ApplicantContentSchema } from './joining-messages.js';
-import { NEWER } from './newer-features.js';
+import { type Configured, NEWER, NEWER_SETTINGS } from './newer-features.js';
 
 const root = { type: 'disk', path: '/', pool: 'pool', size: '1MiB' };
 const VM = { type: 'virtual-machine', source: { type: 'none' }, devices: { root } };
 const GATED = /Cannot set .*: it needs version 0\.6\.0, and the upgrade is not finalized/;
 /** Every kind of object takes this key. It stands for one that this release has added. */
 const newer = { config: { 'user.newer': '1' } };
+const usesNewer = ({ config }: Configured): string[] => Object.keys(config).filter((key) => key in newer.config);
 
 let slice: DaemonSlice;
 
@@ -34,14 +35,14 @@ beforeAll(async () => {
   await released.transaction(async (tx) => void tx.run(manual, tx.nextId('config')));
   await released.close();
   slice = await DaemonSlice.start(dir);
-  jest.replaceProperty(NEWER, 'settings', [[({ config }) => ('user.newer' in config ? ['user.newer'] : []), migrations.length]]);
+  Object.assign(NEWER, { settings: [[usesNewer, migrations.length]] });
   await slice.addPool();
   expect(await errorOf('POST', '/1.0/instances', { ...VM, name: 'v' })).toBe('');
   await slice.ok('POST', '/1.0/network-zones', { name: 'known' });
   await slice.ok('POST', '/1.0/networks', { name: 'known' });
 });
 afterAll(async () => {
-  jest.restoreAllMocks();
+  Object.assign(NEWER, { settings: NEWER_SETTINGS });
   await slice.dispose();
 });
 

@@ -169,11 +169,11 @@ export const INTERNAL_CALLS = {
   leave: { method: 'POST', path: '/internal/cluster/leave', reply: nothing, isRepeatable: false },
   /** Before its removal: the member deletes the instances that it keeps ready for runs. */
   dropReady: { method: 'POST', path: '/internal/cluster/drop-ready', reply: nothing, isRepeatable: true },
-  /** The caller is about to stop. Release 0.1.0 ignores `restart`. */
+  /** The caller is about to stop. */
   departed: {
     method: 'POST',
     path: '/internal/cluster/departed',
-    request: member.extend({ restart: z.boolean().optional() }),
+    request: member.extend({ restart: z.boolean() }),
     reply: nothing,
     isRepeatable: true,
   },
@@ -246,7 +246,7 @@ export const INTERNAL_CALLS = {
     method: 'POST',
     path: '/internal/cluster/converge',
     request: z.object({ kind: text, id: integer }),
-    reply: json<readonly ApplyFailure[] | undefined>(),
+    reply: json<readonly ApplyFailure[]>(),
     isRepeatable: true,
   },
   /** Answers when the member has the image's files. */

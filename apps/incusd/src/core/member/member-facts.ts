@@ -83,20 +83,18 @@ export interface UnreadInstance {
 
 /** The objects on one member. Reading them writes nothing and asks no other member. */
 export interface WorkloadFacts {
-  /** Crash loops and memory kills of instances that are not in `instances`. Absent before 0.5.0. */
-  readonly recentFailures?: readonly RecentFailure[];
+  /** Crash loops and memory kills of instances that are not in `instances`. */
+  readonly recentFailures: readonly RecentFailure[];
   readonly pools: readonly PoolFacts[];
-  /** Absent before 0.4.0. */
-  readonly stalls?: readonly StallFacts[];
+  readonly stalls: readonly StallFacts[];
   readonly failures: readonly ApplyFailure[];
   readonly instances: readonly InstanceTrouble[];
   /** Instances whose health check fails. */
   readonly unhealthy: readonly { readonly project: string; readonly name: string; readonly reason: string }[];
-  /** IDs of the instances that should run, and have not started or have no result of their health check yet. Absent before 0.4.0. */
-  readonly unproven?: readonly number[];
+  /** IDs of the instances that should run, and have not started or have no result of their health check yet. */
+  readonly unproven: readonly number[];
   readonly snapshots: { readonly scheduled: number; readonly overdue: readonly OverdueSnapshot[] };
-  /** Absent before 0.5.0. */
-  readonly unread?: readonly UnreadInstance[];
+  readonly unread: readonly UnreadInstance[];
 }
 
 export interface HostFacts {
@@ -105,7 +103,7 @@ export interface HostFacts {
   readonly disks: readonly DiskFault[];
   /** Why smartctl, which is installed, could not be asked. */
   readonly smartFailure?: string | undefined;
-  /** The checks of doctor that are not `ok`. Undefined before its first run has ended, and from release 0.4.0. */
+  /** The checks of doctor that are not `ok`. Undefined before its first run has ended. */
   readonly doctor?: readonly HostCheck[] | undefined;
 }
 
@@ -146,10 +144,10 @@ export interface ClosedPort {
 }
 
 export interface MemberFacts extends WorkloadFacts {
-  /** Running containers without a confinement record. Absent before 0.5.0. */
-  readonly toRestart?: readonly { readonly project: string; readonly name: string }[];
-  /** The helper processes that do not simply run. Absent before 0.5.0. */
-  readonly helpers?: readonly HelperStatus[];
+  /** Running containers without a confinement record. */
+  readonly toRestart: readonly { readonly project: string; readonly name: string }[];
+  /** The helper processes that do not simply run. */
+  readonly helpers: readonly HelperStatus[];
   /** The member's clock when it received the request and when it answered, in milliseconds since 1970. */
   readonly clock: { readonly receivedMs: number; readonly sentMs: number };
   /** How far its system time is ahead, or behind if negative, while it distrusts that time. */
@@ -166,11 +164,9 @@ export interface MemberFacts extends WorkloadFacts {
   readonly closedPorts?: readonly ClosedPort[] | undefined;
   /** Set if etcd keeps the log. */
   readonly etcd?: (LogServiceState & { readonly certificates: readonly LogCertificate[] }) | undefined;
-  /** Absent before schema 24. */
-  readonly host?: HostFacts;
-  /** Absent before schema 24. */
-  readonly meshes?: readonly MeshFacts[];
-  /** Absent before schema 25, and if the host did not answer in time. */
+  readonly host: HostFacts;
+  readonly meshes: readonly MeshFacts[];
+  /** Undefined if the host did not answer in time. */
   readonly addresses?: readonly AddressFacts[] | undefined;
   /** The disk of the database. */
   readonly disk: Probed<DiskFacts>;

@@ -78,8 +78,7 @@ export class PeerReconcilers {
       const member = node.name;
       const answer = answers.find((one) => one.node.id === node.id);
       if (answer === undefined) return { member, kind: 'offline' };
-      // Members of earlier releases answer without a list.
-      if (!('error' in answer)) return { member, kind: 'answered', failures: Array.isArray(answer.value) ? answer.value : [] };
+      if (!('error' in answer)) return { member, kind: 'answered', failures: answer.value };
       // A member that took the whole time and still sends heartbeats is online, and has not applied the change.
       const isStuck = isTimeout(answer.error) && this.peers.isReachable(node);
       return isAway(answer.error) && !isStuck ? { member, kind: 'offline' } : { member, kind: 'refused', reason: messageOf(answer.error) };

@@ -18,7 +18,7 @@ export interface StalledDisk {
   readonly name: string;
 }
 
-/** What a member says about itself in its pings. Release 0.1.0 says nothing. */
+/** What a member says about itself in its pings. */
 export interface Presence {
   /** A {@link MemberPhase}, or a phase of a newer release. */
   readonly phase: string;
@@ -26,7 +26,7 @@ export interface Presence {
   /** Differs for each process. */
   readonly boot: string;
   readonly stalled?: readonly StalledDisk[] | undefined;
-  /** The members that it does not hear, by their IDs in the log. Absent if it does not say, as before 0.4.0. */
+  /** The members that it does not hear, by their IDs in the log. Absent if it does not say. */
   readonly misses?: readonly string[] | undefined;
 }
 

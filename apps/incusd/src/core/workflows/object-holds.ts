@@ -1,9 +1,6 @@
 import { Injectable } from '@nestjs/common';
-import { conflict, Fault } from '@incus/base/fault.js';
+import { conflict } from '@incus/base/fault.js';
 import { within } from '@incus/base/within.js';
-import type { Operation } from '@incus/api/server/operation.js';
-import { isFinalStatus } from '@incus/api/values/envelope.js';
-import { isLegacyLock } from '@incus/db/repositories/workflows/legacy-locks.js';
 import { type HeldObject, isSet, type WorkflowRecord } from '@incus/db/repositories/workflows/workflow-record.js';
 import { deleteWorkflow, findWorkflowOf, hasSameHolder } from '@incus/db/repositories/workflows/workflows.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
@@ -48,7 +45,7 @@ export class ObjectHolds {
         return other === undefined ? { written: write(tx, objects, replaced) } : { other };
       });
       if (outcome.other === undefined) return outcome.written;
-      inactive = (await this.isActive(outcome.other)) ? undefined : outcome.other;
+      inactive = this.isActive(outcome.other) ? undefined : outcome.other;
       if (inactive !== undefined) continue;
       if (performance.now() > deadlineMs)
         throw conflict('A different run has not ended for half an hour. Find it with "incus operation list"');
@@ -59,15 +56,8 @@ export class ObjectHolds {
   }
 
   /** It runs, or its member is about to recover it. */
-  async isActive(workflow: WorkflowRecord): Promise<boolean> {
-    if (workflow.operation === '' || !this.isLive(workflow.nodeId)) return false;
-    const other = this.peers.others().find(({ id }) => id === workflow.nodeId);
-    if (other === undefined || !isLegacyLock(workflow) || this.peers.isStalled(other)) return true;
-    // Release 0.3.0 does not free its locks after a crash.
-    return this.peers.ask<Operation>(other, { method: 'GET', path: `/1.0/operations/${workflow.operation}` }).then(
-      ({ status_code: status }) => !isFinalStatus(status),
-      (error: unknown) => !(error instanceof Fault && error.kind === 'not-found'),
-    );
+  isActive(workflow: WorkflowRecord): boolean {
+    return workflow.operation !== '' && this.isLive(workflow.nodeId);
   }
 
   /** A workflow outlasts a short stall of its member's disk. */

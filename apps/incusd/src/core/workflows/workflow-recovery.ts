@@ -2,9 +2,8 @@ import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
-import { isLegacyLock } from '@incus/db/repositories/workflows/legacy-locks.js';
 import type { WorkflowRecord } from '@incus/db/repositories/workflows/workflow-record.js';
-import { deleteWorkflow, listWorkflows, WORKFLOW_TABLES } from '@incus/db/repositories/workflows/workflows.repository.js';
+import { deleteWorkflow, listWorkflows } from '@incus/db/repositories/workflows/workflows.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { Log } from '../log.js';
 import { Loop } from '../loop.js';
@@ -51,7 +50,7 @@ export class WorkflowRecovery {
   start(kinds: readonly WorkflowKind[]): void {
     this.kinds = kinds;
     const lookSoon = (): void => this.loop.after(LIVENESS_MS);
-    this.unwatch = this.store.watch(({ changes }) => void (changes.some(({ table }) => WORKFLOW_TABLES.has(table)) && lookSoon()), {
+    this.unwatch = this.store.watch(({ changes }) => void (changes.some(({ table }) => table === 'workflows') && lookSoon()), {
       onGap: lookSoon,
     });
     void this.loop.now();
@@ -96,7 +95,6 @@ export class WorkflowRecovery {
 
   /** The member of its instances is preferred, since the recovery needs that one anyway. */
   private async handOver(kind: WorkflowKind, workflow: WorkflowRecord): Promise<void> {
-    if (isLegacyLock(workflow)) return;
     if (kind.isLocal && workflow.nodeId === null) return this.store.transaction(async (tx) => deleteWorkflow(tx, workflow.id));
     const members = this.membersOf(workflow);
     // It may still run, and holds nothing that a live member needs.

@@ -17,7 +17,7 @@ import type { WorkflowKind } from './workflow-kind.js';
 
 export interface WorkflowStart<State, Context, Request> extends Claim {
   readonly project: string;
-  /** Needed for a set: members of release 0.3.0 ask for this operation before they take its lock. */
+  /** Identifies the run. Default: a random ID. */
   readonly operation?: string;
   readonly state: State;
   readonly context: Context;

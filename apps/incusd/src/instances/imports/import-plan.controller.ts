@@ -7,7 +7,7 @@ import { CallerOf, HttpRequest } from '../../core/http/request.js';
 import { GuestImportService } from './guest-import.service.js';
 import { bodyOf, importOptionsOf } from './import-request.js';
 
-/** It has a route of its own, because an older member would ignore a flag and import a backup. */
+/** It has a route of its own, because an older server would ignore a flag and import a backup. */
 @Controller('1.0/x-plans')
 export class ImportPlanController {
   constructor(@Inject(GuestImportService) private readonly imports: GuestImportService) {}

@@ -49,7 +49,7 @@ export function endOf(view: View, facts: ClusterFacts, findings: readonly Health
 
 /** A daemon that has just started has no result yet. */
 const hasRunDoctor = ({ members }: ClusterFacts, member: string): boolean =>
-  members.some(({ name, answer }) => name === member && answer.kind === 'facts' && answer.facts.host?.doctor !== undefined);
+  members.some(({ name, answer }) => name === member && answer.kind === 'facts' && answer.facts.host.doctor !== undefined);
 
 const isOf =
   (instance: InstanceRecord) =>
@@ -78,7 +78,7 @@ function ofInstance(facts: ClusterFacts, check: string, instance: InstanceRecord
 function ofGuest({ members, self }: ClusterFacts, instance: InstanceRecord): FindingEnd {
   const answer = members.find(({ name }) => self === '' || name === instance.location)?.answer;
   if (answer?.kind !== 'facts') return OPEN;
-  const { instances, unhealthy, unproven = [] } = answer.facts;
+  const { instances, unhealthy, unproven } = answer.facts;
   if ([...instances, ...unhealthy].some(isOf(instance)) || unproven.includes(instance.id)) return OPEN;
   return isMeantToRun(instance) ? RESOLVED : STOPPED;
 }

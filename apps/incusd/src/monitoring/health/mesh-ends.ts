@@ -4,7 +4,7 @@ import type { Member } from './facts/cluster-facts.js';
 /** Only members that have answered are listed, also among those that an end reaches. */
 export function meshEnds(members: readonly Pick<Member, 'name' | 'answer'>[]): MeshEnd[] {
   const ends = members.flatMap(({ name: member, answer }) =>
-    answer.kind === 'facts' ? (answer.facts.meshes ?? []).map((facts) => ({ member, facts })) : [],
+    answer.kind === 'facts' ? answer.facts.meshes.map((facts) => ({ member, facts })) : [],
   );
   const names = new Map(ends.map(({ member, facts }) => [facts.nodeId, member]));
   return ends.map(({ member, facts: { project, name, endpoint, port, mtu, probe, probeFailure } }) => ({

@@ -78,7 +78,7 @@ export class ApplyWorkflow {
         isPreparation: true,
         do: (run, held, request) => this.plan(run, held, request),
       },
-      // Release 0.4.0 has the stages as its steps.
+      // The row stores the names of the stages, so they must not change.
       ...inStage<UpdateState, ApplyRequest>('snapshot', updates.checkpointSteps),
       ...inStage<UpdateState, ApplyRequest>('change', [
         ...updates.armingSteps,

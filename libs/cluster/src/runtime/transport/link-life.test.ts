@@ -13,7 +13,7 @@ function linkTo(peerRest: number): LinkLife {
   return life;
 }
 
-test('a peer of release 0.1.0 always gets regular pings, also as leader or follower of this member', () => {
+test('a peer that has not sent a ping yet gets regular pings, also as leader or follower of this member', () => {
   const life = linkTo(REST.unknown);
   expect([life.rest, life.need('heard', 100, REST_MS), life.need('own', 100, REST_MS)]).toEqual([REST.awake, 'late', 'late']);
 });

@@ -36,7 +36,7 @@ export class LinkLife {
     return this.isOffered && this.peerRest === REST.offered;
   }
 
-  /** False for release 0.1.0, which needs a ping every second. */
+  /** False until the peer's first ping on a connection. */
   get peerCanRest(): boolean {
     return this.peerRest !== REST.unknown;
   }

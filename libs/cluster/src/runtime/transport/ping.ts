@@ -13,7 +13,7 @@ export interface OwnState {
   readonly hears: readonly MemberId[];
 }
 
-/** `enum Rest` of `member-feed.proto`. Release 0.1.0 sends no such field, and so is never left without pings. */
+/** `enum Rest` of `member-feed.proto`. A peer whose state is `unknown` is never left without pings. */
 export const REST = { unknown: 0, awake: 1, offered: 2 } as const;
 
 export interface Ping extends OwnState {

@@ -3,7 +3,7 @@ import type { MemberId } from '../../raft/types.js';
 import type { Transport } from '../transport/transport.js';
 import type { Driver } from './driver.js';
 
-/** A request that a member answers after a write to its disk. Release 0.3.0 answers at once, with a refusal. */
+/** A request that a member answers after a write to its disk. */
 export const PROBE_DISK = 'probe-disk';
 const ANSWER_MS = 1_000;
 /** A transfer that fails holds up changes. */

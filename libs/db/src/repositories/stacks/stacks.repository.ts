@@ -77,7 +77,7 @@ export interface Checkpoint {
   readonly instantMs?: number | undefined;
   /** The IDs of volumes, and the paths, that the rollback under way does not restore. */
   readonly spared?: readonly (number | string)[];
-  /** Set before the first host path is emptied. It is no phase, because release 0.3.0 reads those. */
+  /** Set before the first host path is emptied. It is not a phase: those are a stored format. */
   readonly restoring?: { readonly rescues: readonly string[] };
   /** After an update that failed and was not rolled back: the names of its services, until an apply finds that they work. */
   readonly unproven?: readonly string[];

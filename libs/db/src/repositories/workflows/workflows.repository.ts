@@ -1,14 +1,9 @@
 import type { Tx, View } from '../../store/store.js';
-import { hasTable } from '../core/has-table.js';
-import { holdsLegacyLock, isLegacyLock, legacyIdOf, listLegacyLocks, writeLegacyLock } from './legacy-locks.js';
-import { type HeldObject, isSameObject, type WorkflowRecord } from './workflow-record.js';
-
-export const WORKFLOW_TABLES: ReadonlySet<string> = new Set(['workflows', 'applied_sets']);
+import type { HeldObject, WorkflowRecord } from './workflow-record.js';
 
 type Row = Omit<WorkflowRecord, 'state' | 'objects' | 'pausesRestarts'> & { state: string; objects: string; pausesRestarts: number };
 
 function select(view: View, where: string, ...values: readonly (string | number)[]): WorkflowRecord[] {
-  if (!hasTable(view, 'workflows')) return [];
   const rows = view.all<Row>(
     `SELECT w.id, w.kind, p.name AS project, w.node_id AS nodeId, w.operation, w.step, w.state, w.objects,
       w.pauses_restarts AS pausesRestarts
@@ -23,15 +18,13 @@ function select(view: View, where: string, ...values: readonly (string | number)
   }));
 }
 
-export const listWorkflows = (view: View): WorkflowRecord[] => [...select(view, 'TRUE'), ...listLegacyLocks(view)];
+export const listWorkflows = (view: View): WorkflowRecord[] => select(view, 'TRUE');
 
 export const listWorkflowsOfKind = (view: View, kind: string): WorkflowRecord[] => select(view, 'w.kind = ?', kind);
 
 export function findWorkflowOf(view: View, object: HeldObject): WorkflowRecord | undefined {
   const holds = "EXISTS (SELECT 1 FROM json_each(w.objects) WHERE value ->> 'type' = ? AND value ->> 'id' = ?)";
-  const [found] = select(view, holds, object.type, object.id);
-  if (found !== undefined || object.type !== 'set') return found;
-  return listLegacyLocks(view).find(({ objects }) => objects.some((one) => isSameObject(one, object)));
+  return select(view, holds, object.type, object.id)[0];
 }
 
 /** Schedules, and restarts after failed health checks, wait while this is true. */
@@ -44,29 +37,24 @@ export function areRestartsPaused(view: View, instanceId: number): boolean {
 
 /** Whether the row still has the member and the run that the record names. */
 export function hasSameHolder(view: View, record: WorkflowRecord): boolean {
-  if (isLegacyLock(record)) return holdsLegacyLock(view, record);
   const { id, nodeId, operation } = record;
   return view.get('SELECT 1 FROM workflows WHERE id = ? AND node_id IS ? AND operation = ?', id, nodeId, operation) !== undefined;
 }
 
 export function insertWorkflow(tx: Tx, fields: Omit<WorkflowRecord, 'id'>): WorkflowRecord {
-  const record = { ...fields, id: hasTable(tx, 'workflows') ? tx.nextId('workflows') : legacyIdOf(fields) };
-  if (!isLegacyLock(record)) {
-    const sql = 'INSERT INTO workflows (id, kind, project_id) VALUES (?, ?, (SELECT id FROM projects WHERE name = ?))';
-    tx.run(sql, record.id, record.kind, record.project);
-  }
+  const record = { ...fields, id: tx.nextId('workflows') };
+  const sql = 'INSERT INTO workflows (id, kind, project_id) VALUES (?, ?, (SELECT id FROM projects WHERE name = ?))';
+  tx.run(sql, record.id, record.kind, record.project);
   updateWorkflow(tx, record);
   return record;
 }
 
 export function updateWorkflow(tx: Tx, record: WorkflowRecord): void {
-  if (isLegacyLock(record)) return writeLegacyLock(tx, record);
   const { id, nodeId, operation, step, state, objects, pausesRestarts } = record;
   const sql = 'UPDATE workflows SET node_id = ?, operation = ?, step = ?, state = ?, objects = ?, pauses_restarts = ? WHERE id = ?';
   tx.run(sql, nodeId, operation, step, JSON.stringify(state), JSON.stringify(objects), Number(pausesRestarts), id);
 }
 
 export function deleteWorkflow(tx: Tx, id: number): void {
-  if (isLegacyLock({ id })) writeLegacyLock(tx, { id, nodeId: null, operation: '' });
-  else tx.run('DELETE FROM workflows WHERE id = ?', id);
+  tx.run('DELETE FROM workflows WHERE id = ?', id);
 }

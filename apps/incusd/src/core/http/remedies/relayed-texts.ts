@@ -1,5 +1,5 @@
 /**
- * Recognizes a refusal that arrives as text alone: from stock Incus, from a member of an earlier release, or from a program. Our own
+ * Recognizes a refusal that arrives as text alone: from stock Incus, from a server of an earlier release, or from a program. Our own
  * code names its refusals with `coded` instead, and `tools/source-rules.test.ts` finds a place that does not.
  */
 import type { StandardRefusal } from '@incus/base/standard-refusal.js';

@@ -96,7 +96,7 @@ export class MoveDeparture {
     const offer: Offer = { instance: move.instanceId, token: move.token, pool, project, name, snapshots, types, ...live };
     if (isLive) await this.volumes.lend(isShared ? plan.from : undefined, attachedVolumes(instance));
     await sendDocument(channel, offer);
-    const type = await receiveAcceptance(channel, isLive);
+    const type = await receiveAcceptance(channel);
     const order = { channel, type, snapshots, refresh: false, allowInconsistent: isLive, isDiskLater: isLive, signal, onProgress };
     try {
       if (!isShared) await this.transfers.send(plan.from, undefined, order);

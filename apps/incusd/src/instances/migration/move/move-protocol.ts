@@ -26,15 +26,14 @@ export const OfferSchema = z.object({
 });
 export type Offer = z.infer<typeof OfferSchema>;
 
-/** Older members do not send `live`, and would treat the volume as that of a stopped instance. */
-const AcceptanceSchema = RefusalSchema.extend({ type: transferType.optional(), live: z.boolean().optional() });
+/** The target also sends `live`, which a source of release 0.5.0 requires. */
+const AcceptanceSchema = RefusalSchema.extend({ type: transferType.optional() });
 const ArrivalSchema = RefusalSchema.extend({ changes: z.record(z.string(), z.string()).optional() });
 
 /** @throws Fault with the target's refusal */
-export async function receiveAcceptance(channel: Channel, isLive: boolean): Promise<TransferType> {
-  const { type, live = false, ...said } = AcceptanceSchema.parse(await receiveDocument(channel));
+export async function receiveAcceptance(channel: Channel): Promise<TransferType> {
+  const { type, ...said } = AcceptanceSchema.parse(await receiveDocument(channel));
   throwRefusal(said);
-  if (live !== isLive) throw new Fault('unavailable', 'The target cannot take running instances yet: update its daemon');
   if (type === undefined) throw new Fault('internal', 'The target offered no transfer method');
   return type;
 }

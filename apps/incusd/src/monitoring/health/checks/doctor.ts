@@ -4,7 +4,7 @@ import type { Member } from '../facts/cluster-facts.js';
 import { type Check, incus, type Notes, onHost } from './check.js';
 
 const checksOf = ({ answer }: Member, status: CheckStatus): HostCheck[] =>
-  answer.kind === 'facts' ? (answer.facts.host?.doctor ?? []).filter((check) => check.status === status) : [];
+  answer.kind === 'facts' ? (answer.facts.host.doctor ?? []).filter((check) => check.status === status) : [];
 
 const runDoctor = ({ name }: Member): string => incus('admin doctor', [], { target: name });
 

@@ -15,7 +15,7 @@ export function remedyCommands({ project, name, end }: RecentFailure): (string |
 }
 
 /** Failures that the check `instance` does not report, mostly because the instance runs again. */
-export const ends: Check = ofEachMember(({ recentFailures = [] }) =>
+export const ends: Check = ofEachMember(({ recentFailures }) =>
   recentFailures.map((failure) => {
     const { project, name, end } = failure;
     const state = end.action === 'restart' ? `was restarted ${counted(end.restarts, 'time')} in a row` : 'is stopped';

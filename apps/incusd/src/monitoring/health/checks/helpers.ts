@@ -36,13 +36,13 @@ function outdated(helper: HelperStatus, member: string): Finding {
   };
 }
 
-export const helpers: Check = ofEachMember(({ helpers = [] }, { name }) => [
+export const helpers: Check = ofEachMember(({ helpers }, { name }) => [
   ...helpers.filter(({ state }) => state === 'failing').map((helper) => failing(helper, name)),
   ...helpers.filter((helper) => staysOutdated(helper) && !isOfInstance(helper)).map((helper) => outdated(helper, name)),
 ]);
 
 /** One finding for each instance, with all reasons. */
-export const restarts: Check = ofEachMember(({ toRestart = [], helpers = [] }) => {
+export const restarts: Check = ofEachMember(({ toRestart, helpers }) => {
   const findings = new Map<string, Finding>();
   const add = ({ project, name }: { readonly project: string; readonly name: string }, reason: string, isLost = false): void => {
     const url = link(project, 'instances', name);

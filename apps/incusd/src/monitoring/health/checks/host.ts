@@ -5,7 +5,7 @@ import type { DiskFault } from '@incus/drivers/host/disks/disk-faults.js';
 import { type Check, type Finding, incus, ofEachMember, onHost } from './check.js';
 
 export const unrepaired: Check = ofEachMember(({ host }, { name }) =>
-  (host?.unrepaired ?? []).map(({ object, message, advice: cause }) => ({
+  host.unrepaired.map(({ object, message, advice: cause }) => ({
     x_code: 'host-unrepaired',
     severity: 'critical',
     message: `Could not repair ${object}. ${message}: ${cause}`,
@@ -37,8 +37,8 @@ function diskFinding({ source, name, problem, isCritical }: DiskFault, member: s
 }
 
 export const hardware: Check = ofEachMember(({ host }, { name }) => {
-  const findings = (host?.disks ?? []).map((fault) => diskFinding(fault, name));
-  if (host?.smartFailure === undefined) return findings;
+  const findings = host.disks.map((fault) => diskFinding(fault, name));
+  if (host.smartFailure === undefined) return findings;
   const message = `Could not read the SMART data of the disks: ${host.smartFailure}`;
   return [
     ...findings,

@@ -14,7 +14,7 @@ type Pair = readonly [End, End];
 export const meshes: Check = ({ members }) => {
   const networks = new Map<string, End[]>();
   for (const { name: member, answer } of members)
-    for (const facts of answer.kind === 'facts' ? (answer.facts.meshes ?? []) : []) {
+    for (const facts of answer.kind === 'facts' ? answer.facts.meshes : []) {
       const url = link(facts.project, 'networks', facts.name);
       networks.set(url, [...(networks.get(url) ?? []), { ...facts, member }]);
     }

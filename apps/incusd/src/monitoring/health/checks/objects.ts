@@ -83,7 +83,7 @@ const unreadFinding = ({ project, name, reason }: UnreadInstance, member: string
 /** One finding for each instance, also if both its own member and the member that asks have failed. */
 export const unread: Check = ({ self, members, unread: ofCluster = [] }) => {
   const ofMembers = members.flatMap(({ name, answer }) =>
-    answer.kind === 'facts' ? (answer.facts.unread ?? []).map((one) => unreadFinding(one, name)) : [],
+    answer.kind === 'facts' ? answer.facts.unread.map((one) => unreadFinding(one, name)) : [],
   );
   const all = [...ofCluster.map((one) => unreadFinding(one, self)), ...ofMembers];
   return [...new Map(all.map((finding) => [finding.entity_url, finding])).values()];

@@ -70,7 +70,7 @@ function diskSpeed({ name, answer }: Member): Finding[] {
   ];
 }
 
-export const pools: Check = ofEachMember(({ pools: all, stalls = [] }, { name: member }) => [
+export const pools: Check = ofEachMember(({ pools: all, stalls }, { name: member }) => [
   ...stalls.map((stall) => stallFinding(stall, member)),
   ...all
     .filter(({ name }) => !stalls.some((stall) => stall.kind === 'pool' && stall.name === name))

@@ -1,7 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
-import { within } from '@incus/base/within.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findStackById, stacksWithOpenUpdate } from '@incus/db/repositories/stacks/stacks.repository.js';
 import { heldStackId } from '@incus/db/repositories/workflows/workflow-record.js';
@@ -15,7 +14,6 @@ import { isMeantToRun } from '../../../instances/core/meant-to-run.js';
 import { isCompose } from '../../../projects/stacks/stack-objects.js';
 import { progressOf } from '../../../projects/stacks/stack-progress.js';
 import { stackNameOf } from '../../../projects/stacks/stack-services.js';
-import { PROBE_MS } from './patience.js';
 
 export interface StackName {
   readonly project: string;
@@ -55,7 +53,8 @@ export class StackFactsReader {
   }
 
   async read(): Promise<StackFacts> {
-    const [interrupted, services] = await Promise.all([this.interrupted(), this.services.read()]);
+    const interrupted = this.interrupted();
+    const services = await this.services.read();
     const running = new Set<string>();
     const stopped = new Map<string, Service>();
     for (const service of services.values()) {
@@ -65,17 +64,13 @@ export class StackFactsReader {
     return { interrupted, partlyStopped: [...stopped.values()].filter(({ key }) => running.has(key)) };
   }
 
-  private async interrupted(): Promise<StackName[]> {
+  private interrupted(): StackName[] {
     const suspects = this.store.readNow((view) => {
       const held = listWorkflows(view).flatMap(({ objects }) => findStackById(view, heldStackId(objects)) ?? []);
       return new Map([...held, ...stacksWithOpenUpdate(view)].filter(({ name }) => isCompose(name)).map((stack) => [stack.id, stack]));
     });
-    const found = await Promise.all(
-      [...suspects.values()].map(async ({ id, project, name }) => {
-        const progress = await within(PROBE_MS, progressOf(this.store, this.holds, id));
-        return progress === 'Interrupted' ? [{ project, name: name.slice(STACK_SET_PREFIX.length) }] : [];
-      }),
-    );
-    return found.flat();
+    return [...suspects.values()]
+      .filter(({ id }) => progressOf(this.store, this.holds, id) === 'Interrupted')
+      .map(({ project, name }) => ({ project, name: name.slice(STACK_SET_PREFIX.length) }));
   }
 }

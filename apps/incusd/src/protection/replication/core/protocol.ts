@@ -43,7 +43,7 @@ export const CommandSchema = z.discriminatedUnion('do', [
   z.object({ do: z.literal('disk'), ...part, bytes: id, mode: z.enum(['data', 'changed', 'compare']) }),
   z.object({ do: z.literal('stream'), volume: id, id: z.string(), hasBase: z.boolean() }),
   z.object({ do: z.literal('keep'), volume: id, snapshot: id }),
-  // `keys` are those of the root disk at that instant. Release 0.4.0 sends none, and ignores them.
+  // `keys` are those of the root disk at that instant.
   z.object({
     do: z.literal('commit'),
     takenAt: z.string(),

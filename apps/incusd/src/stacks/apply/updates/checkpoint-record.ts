@@ -1,6 +1,6 @@
 /**
  * The checkpoints in the row of a stack. The row outlasts a workflow, which a new command can replace, so it says where the way back
- * resumes. Release 0.4.0 shares these fields during an upgrade, and no other file knows them.
+ * resumes. The previous release shares these fields during an upgrade, and no other file knows them.
  */
 import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import { findInstanceById, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
