@@ -18,7 +18,6 @@ const LONG_CONSTRUCTORS: Readonly<Record<string, number>> = {
   'apps/incusd/src/instances/lifecycle/instance-start.service.ts': 7,
   'apps/incusd/src/instances/lifecycle/maintenance-power.service.ts': 7,
   'apps/incusd/src/instances/lifecycle/policy-restarts.ts': 8,
-  'apps/incusd/src/instances/lifecycle/stop-records.ts': 7,
   'apps/incusd/src/instances/migration/copy/copy-refresh.service.ts': 7,
   'apps/incusd/src/instances/migration/copy/instance-copy.service.ts': 7,
   'apps/incusd/src/instances/migration/ends/move-ends.ts': 9,
