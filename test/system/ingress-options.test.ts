@@ -258,6 +258,24 @@ test('the log outlasts the worker that a reload ends', async () => {
   }
 });
 
+test('an old worker that would ignore locks is ended with its connections', async () => {
+  await serve({});
+  const { haproxy } = home.proxy;
+  const current = (await haproxy.read('loaded.cfg'))!;
+  await haproxy.write([['haproxy.cfg', current.replaceAll('sources', 'former')]]);
+  await haproxy.load();
+  const [foreign] = (await haproxy.api.workers()).pids;
+  const agent = new Agent({ keepAlive: true });
+  expect((await home.visit(`https://${HOST}/`, { agent })).status).toBe(200);
+  await haproxy.write([['haproxy.cfg', current]]);
+  await haproxy.load();
+  expect((await haproxy.api.workers()).pids).toContain(foreign);
+  await serve({ users: [ANN] });
+  await until(async () => !(await haproxy.api.workers()).pids.includes(foreign!), 5_000, 'the old worker to end');
+  expect((await home.visit(`https://${HOST}/`)).status).toBe(401);
+  agent.destroy();
+});
+
 test('a visitor who guesses passwords is stopped, and others are not', async () => {
   await serve({ users: [ANN] });
   const withToken = { headers: { authorization: 'Bearer token' }, agent: new Agent({ keepAlive: true, maxSockets: 4 }) };

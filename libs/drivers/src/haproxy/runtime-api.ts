@@ -66,6 +66,16 @@ export class RuntimeApi {
     return results;
   }
 
+  /**
+   * An old worker keeps its connections for up to a day. One that runs a configuration which we cannot update would serve them by old rules.
+   * @param isForeign Gets the names of its tables. @returns Whether it was ended.
+   */
+  async endIfForeign(pid: number, isForeign: (tables: readonly string[]) => boolean): Promise<boolean> {
+    const answer = await this.ask(pid, { line: 'show table', expect: ANY_ANSWER });
+    const tables = Array.from(answer.matchAll(/^# table: ([^,]+),/gm), ([, name = '']) => name);
+    return isForeign(tables) && process.kill(pid, 'SIGTERM');
+  }
+
   private async exchange(text: string): Promise<string> {
     const socket = await connectToSocket(this.directory, MASTER_SOCKET);
     socket.setTimeout(ANSWER_MS_MAX, () => socket.destroy(new Fault('unavailable', 'HAProxy does not answer')));

@@ -142,8 +142,10 @@ export class IngressProxy {
     const change = this.maps.takeChange(common);
     if (mapChanges(change.before, change.after).length > 0) this.isSaved = false;
     this.applied = new Map();
-    const [current] = await api.forEachWorker(async (worker) => {
+    const [current] = await api.forEachWorker(async (worker, isCurrent) => {
       const names = known.get(worker);
+      // Without that table, it ignores the passwords and the allowed addresses of routes.
+      if (!isCurrent && names === undefined && (await api.endIfForeign(worker, (tables) => !tables.includes('sources')))) return worker;
       const before = names === undefined ? await this.mapsOf(worker) : only(change.before, names);
       const after = names === undefined ? this.maps.all() : change.after;
       for (const command of mapChanges({ ...after, ...before }, after)) await api.ask(worker, command);

@@ -35,7 +35,10 @@ export class GatewayProxy {
         await this.process.load();
       }
       if (isRunning && hasChanged)
-        await api.forEachWorker(async (pid, isCurrent) => (isCurrent ? this.replaceMap(pid, GUESTS_MAP, map) : undefined));
+        await api.forEachWorker<unknown>((pid, isCurrent) =>
+          // With that table it dials by itself, so the resolver cannot end its connections.
+          isCurrent ? this.replaceMap(pid, GUESTS_MAP, map) : api.endIfForeign(pid, (tables) => tables.includes('connections')),
+        );
       this.applied = wanted;
     } catch (error) {
       // Its old map may allow too much.
