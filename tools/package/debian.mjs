@@ -104,7 +104,7 @@ export const CRIU_PACKAGE = 'incus-ts-criu';
 const OF_SERVERS = /^(lxc|uidmap|dnsmasq-base|nftables)\b/;
 
 /** dpkg unpacks the other packages when one refuses, so each that the daemon needs has this script. */
-const GUARD = 'refuse-old-release';
+const GUARD = ['common', 'refuse-old-release'];
 
 /** @type {Record<string, Recipe>} */
 const PACKAGES = {
@@ -113,7 +113,7 @@ const PACKAGES = {
     details: 'The Node.js that runs the daemon and the command line. Nothing else uses it.',
     version: runtimeVersion,
     copyright: () => licencesOf(RUNTIME),
-    scripts: { preinst: [GUARD] },
+    scripts: { preinst: GUARD },
     fill(stage) {
       for (const file of runtimeFiles()) stage.add(join(install(RUNTIME), file), `${HOME}/${file}`, file === 'bin/node' ? 0o755 : 0o644);
       stage.components.push(...pinnedComponents(RUNTIME));
@@ -123,7 +123,7 @@ const PACKAGES = {
     summary: 'Incus in TypeScript: command line',
     details: 'The command "incus" for system containers, here and on other servers. Works with every server of the Incus API.',
     depends: () => [nodeDependency()],
-    scripts: { preinst: [GUARD] },
+    scripts: { preinst: GUARD },
     fields: { Provides: 'incus-client', Conflicts: 'incus-client', Replaces: 'incus-client' },
     async fill(stage) {
       for (const name of ['incus.cjs', 'incus-main.cjs']) stage.add(`apps/incus/dist/${name}`, `${HOME}/apps/incus/dist/${name}`);
@@ -206,7 +206,7 @@ const PACKAGES = {
       // Whole: its pages lead to each other.
       stage.addFolder('docs', 'usr/share/doc/incus-ts');
     },
-    scripts: { preinst: [GUARD, 'preinst'], postinst: ['postinst'], prerm: ['prerm'], postrm: ['postrm'] },
+    scripts: { preinst: [...GUARD, 'preinst'], postinst: ['postinst'], prerm: ['common', 'prerm'], postrm: ['postrm'] },
     conffiles: ['/etc/logrotate.d/incus-ts', '/etc/dnsmasq.d-available/incus-ts'],
   },
   [CRIU_PACKAGE]: {
