@@ -30,9 +30,6 @@ const estimate = ({ suite }) => (suite.cores !== undefined ? 1200 : suite.tier =
 /** @param {Task} task */
 export const durationOf = (task) => known[nameOf(task)] ?? estimate(task);
 
-/** The same on every host. 0 for a short file. @param {string} file */
-export const recordedSecondsOf = (file) => recorded[file] ?? 0;
-
 /** The same on every host. A task that keeps cores busy takes the place of several others. @param {Task} task */
 export const recordedDurationOf = (task) =>
   (recorded[nameOf(task)] ?? estimate(task)) * { all: 3, one: 1.5, shared: 1 }[task.suite.cores ?? 'shared'];

@@ -1,9 +1,9 @@
 /** The unit tests that `npm run check` runs for a changed file. */
 import { posix } from 'node:path';
-import { recordedSecondsOf } from './durations.mjs';
+import RECORDED from './durations.json' with { type: 'json' };
 
-/** Longer files are matrices of the whole daemon. They run only when they, or the source of their name, have changed. */
-const MAX_SECONDS = 300;
+/** The longest files are matrices of the whole daemon. They run only when they, or the source of their name, have changed. */
+const LONG = new Set(Object.entries(RECORDED).flatMap(([file, seconds]) => (seconds > 300 ? file : [])));
 
 /** A part of the project, and the two directories below it that name a feature, such as `instances/snapshots`. */
 const FEATURE = /^(?<part>(?:apps|libs)\/[^/]+\/src|tools)(?<area>\/[^/]+(?=\/))?(?<feature>\/[^/]+(?=\/))?/;
@@ -23,5 +23,5 @@ export function testsFor(path, tests) {
   const ofArea = tests.filter((test) => posix.dirname(test) === part + area);
   // The tests of a feature without any of its own are among those of its neighbours.
   const near = ofFeature.length === 0 && area !== '' ? below(part + area) : [...ofFeature, ...ofArea];
-  return [...own, ...near.filter((test) => recordedSecondsOf(test) <= MAX_SECONDS)];
+  return [...own, ...near.filter((test) => !LONG.has(test))];
 }
