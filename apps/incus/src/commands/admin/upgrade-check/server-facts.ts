@@ -6,10 +6,15 @@ import type { NotificationTarget } from '@incus/api/cluster/notification-target.
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 
+/** The schema of the previous release. */
+export const PREVIOUS = 26;
+
 /** What a server says about itself before its upgrade. What its release lacks is empty. */
 export interface ServerFacts {
   /** Of its database. */
   readonly schema: number;
+  /** When it got the schema of the previous release. Only the Unix socket shows that. */
+  readonly upgradedAt?: string | undefined;
   readonly members: UpgradeState['members'];
   readonly config: ConfigMap;
   readonly instances: readonly Instance[];
@@ -35,5 +40,12 @@ export async function readServerFacts(client: IncusClient): Promise<ServerFacts>
     read<ServerFacts['health']>('x_health', '/1.0/x-health', { findings: [] }),
     read<NotificationTarget[]>('x_notifications', '/1.0/x-notification-targets?recursion=1', []),
   ]);
-  return { schema, members, config: config ?? {}, instances, routes, health, notificationTargets };
+  return { schema, upgradedAt: await timeOfStep(client), members, config: config ?? {}, instances, routes, health, notificationTargets };
+}
+
+async function timeOfStep(client: IncusClient): Promise<string | undefined> {
+  if (client.transport.socketPath === '') return undefined;
+  const body = { database: 'global', query: `SELECT updated_at FROM schema WHERE version = ${PREVIOUS}` };
+  const { envelope } = await client.raw<{ Results: { rows: string[][] | null }[] }>('POST', '/internal/sql', { body });
+  return envelope.metadata.Results[0]?.rows?.[0]?.[0];
 }

@@ -6,7 +6,7 @@ import { isHostDataDisk, SERVICE_KEY } from '@incus/api/server/stack.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import type { REMOVED_SETTINGS } from '@incus/api/values/removed-keys.js';
-import type { ServerFacts } from './server-facts.js';
+import { PREVIOUS, type ServerFacts } from './server-facts.js';
 
 export interface UpgradeStep {
   readonly title: string;
@@ -16,9 +16,6 @@ export interface UpgradeStep {
 }
 
 type Finder = NonNullable<UpgradeStep['find']>;
-
-/** The schema of the previous release. */
-const PREVIOUS = 26;
 
 const inProject = (kind: string, name: string, project: string): string =>
   project === 'default' ? `${kind} ${name}` : `${kind} ${name} (project ${project})`;
@@ -61,6 +58,16 @@ function olderMembers({ schema, members }: ServerFacts): string[] {
   return [`the database, which has schema ${schema}`, ...older.map(({ name, release }) => `member ${name} (${release})`)];
 }
 
+/** Health names only those with restricted disks or outdated helpers. A server that needs a stop restarts all. */
+function olderGuests({ schema, upgradedAt, instances, health }: ServerFacts): string[] {
+  if (schema < PREVIOUS) return [];
+  if (upgradedAt === undefined)
+    return health.findings.flatMap(({ x_code, message }) => (x_code === 'instance-needs-restart' ? message : []));
+  return instances
+    .filter(({ status, last_used_at }) => status !== 'Stopped' && Date.parse(last_used_at) < Date.parse(upgradedAt))
+    .map(nameOf);
+}
+
 function openPrivateRoutes({ config, routes }: ServerFacts): string[] {
   const domains = parseDomains(config['ingress.private_domains']);
   const open = routes.filter(({ host, options }) => isPrivateName(host, domains) && options?.allow === undefined);
@@ -79,7 +86,7 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
   {
     title: 'Restart the instances that 0.4.0 started',
     action: 'Restart them before the upgrade.',
-    find: ({ health }) => health.findings.filter(({ x_code }) => x_code === 'instance-needs-restart').map(({ message }) => message),
+    find: olderGuests,
   },
   {
     title: 'Private names refuse public visitors',
@@ -180,4 +187,12 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
   },
   { title: 'Export does not overwrite a file', action: 'Add --force to scripts that reuse a name.' },
   { title: 'Info hides secrets', action: 'Add --show-sensitive to scripts that read them.' },
+  { title: 'Apply has no --set and no --merge', action: 'Write --stack instead of --set, and leave out --merge.' },
+  {
+    title: 'The client applies files only to 0.5.0 or later',
+    action: "Use the client of the server's release until you have upgraded it.",
+    find: olderMembers,
+  },
+  { title: 'Piped answers of init include the question about firewalls', action: 'Add that answer, or use --preseed.' },
+  { title: 'Old addresses of the console and the manual are gone', action: 'Change bookmarks of /ui/apps to /ui/stacks.' },
 ];

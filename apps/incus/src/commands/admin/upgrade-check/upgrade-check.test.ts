@@ -72,3 +72,13 @@ test('an older server has the defaults of its release without their keys, and it
   ]);
   expect(objects).not.toContain('the default of apply.keep_roots');
 });
+
+test('an instance is named if it has run since before the schema of the previous release', () => {
+  const started = (name: string, status: string, last_used_at: string): Instance => ({ ...service(name), status, last_used_at });
+  const instances = [
+    started('old', 'Running', '2026-01-01T00:00:00Z'),
+    started('off', 'Stopped', '2026-01-01T00:00:00Z'),
+    started('new', 'Running', '2026-03-01T00:00:00Z'),
+  ];
+  expect(objectsOf({ upgradedAt: '2026-02-01T00:00:00Z', instances })).toEqual(['instance old (project team)']);
+});

@@ -38,7 +38,8 @@ export const upgradeCheck = command({
 
 Run it with the client of the new release, before you install anything. It lists
 the steps of the changelog for release ${RELEASE} that concern this server or
-cluster, and names their objects. It changes nothing.`,
+cluster, and names their objects. It changes nothing. Run it on the server: a
+remote does not show all instances that need a restart.`,
   arity: [0, 1],
   flags: { format: formatFlag() },
   check: (flags) => checkListFormat(flags.format),
