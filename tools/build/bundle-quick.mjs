@@ -20,7 +20,7 @@ const WORDS = `
   resume unfreeze rm run snapshot start stop storage version warning __complete __completeNoDesc
 `.split(/\s+/);
 const LOADED =
-  /\/(?:completion\/answer|commands\/(?:cluster\/cluster|config\/config|image\/image|info|info-resources|instance\/(?:create|delete|exec|list|rename|run|state-change)|network\/network|operation|profile\/profile|project|query|snapshot|storage\/storage|version|warning))\.ts$/;
+  /\/(?:completion\/answer|commands\/(?:cluster\/cluster|config\/config|image\/image|info|info-resources|info-secrets|instance\/(?:create|delete|exec|list|rename|run|state-change)|network\/network|operation|profile\/profile|project|query|snapshot|storage\/storage|version|warning))\.ts$/;
 /**
  * The modules of Node that have a substitute under QuickJS.
  * @type {Record<string, string>}

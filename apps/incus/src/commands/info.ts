@@ -79,23 +79,9 @@ async function serverInfo(client: IncusClient, target: string, resources: boolea
     return;
   }
   const { value } = await server.get<Server>('/1.0');
-  print(showSensitive ? yamlOf(value, 'Server') : yamlOf(filtered(value), 'ServerFiltered'));
-}
-
-const SENSITIVE = /(key|cert|hmac|password|secret|token)$|^(acme\.eab\.kid|acme\.provider\.environment|oidc\.client\.id)$/;
-
-/** For bug reports. The keys that Incus 7.0 hides are hidden. */
-function filtered(server: Server): unknown {
-  const config = Object.entries(server.config ?? {}).map(([key, value]) => [
-    key,
-    value !== '' && SENSITIVE.test(key) ? 'SENSITIVE' : value,
-  ]);
-  return {
-    ...server,
-    config: Object.fromEntries(config) as unknown,
-    api_extensions_count: server.api_extensions.length,
-    environment: { ...server.environment, certificate: '' },
-  };
+  if (showSensitive) return print(yamlOf(value, 'Server'));
+  const { withoutSecrets } = await import('./info-secrets.js');
+  print(yamlOf(withoutSecrets(value), 'ServerFiltered'));
 }
 
 /** One level of indentation per two spaces. */
