@@ -81,6 +81,8 @@ export class StacksService {
         exists: objects.some((one) => mayRequest(view, caller, 'GET', one)),
         ...(reason === '' && !hasWrittenPlace && { places_services: true }),
         earlier_services: earlier,
+        // Until the schema step deletes this row, a member of 0.5.0 may get the next apply. It replaces a root disk if the keys change back.
+        ...(readServerConfig(view)['apply.keep_init'] === 'true' && { keeps_init: true }),
         routes: chosenRoutesOf(view, caller, STACK_SET_PREFIX + name, services),
         route_options: true,
         ...proxyPortsOf(view),

@@ -104,6 +104,8 @@ export interface StackLayout {
   readonly reason: string;
   /** The services that exist without `oci.init`, and keep their init and terminal. Absent if the server lacks that key. */
   readonly earlier_services?: readonly string[];
+  /** Release 0.5.0 has stored `apply.keep_init`, and its upgrade is not finalized: `init`, `tty` and `stdin_open` are true unless the file says otherwise. */
+  readonly keeps_init?: boolean;
   /** The stack has services or volumes. */
   readonly exists?: boolean;
   /** With the extension `x_stack_data`. */

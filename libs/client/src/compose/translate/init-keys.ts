@@ -9,11 +9,14 @@ export function initKeys(key: string, service: YamlValue, { name, layout, files 
   const stdin = service.get('stdin_open');
   const earlier = layout.earlier_services;
   const isChosen = service.get('x-incus').get('config').get('oci.init').isGiven;
+  const byDefault = layout.keeps_init === true;
+  // Without keys, the service is the same for clients of every release.
+  if (byDefault && !isChosen && [init, tty, stdin].every((value) => value.flag(true))) return {};
   if (earlier !== undefined && (!earlier.includes(key) || isChosen)) {
-    const hasTerminal = tty.flag(false);
+    const hasTerminal = tty.flag(byDefault);
     // As in Docker, a terminal is the input too.
-    const hasInput = stdin.flag(false) || hasTerminal;
-    return { 'oci.init': String(init.flag(false)), 'oci.tty': String(hasTerminal), 'oci.stdin': String(hasInput) };
+    const hasInput = stdin.flag(byDefault) || hasTerminal;
+    return { 'oci.init': String(init.flag(byDefault)), 'oci.tty': String(hasTerminal), 'oci.stdin': String(hasInput) };
   }
   const reason = `the service keeps the init and the terminal that it was created with. Run "incus stack down ${name}", which keeps the volumes, and apply again`;
   for (const value of [init, tty, stdin]) if (!value.flag(true)) files.warn(value.problem(reason));

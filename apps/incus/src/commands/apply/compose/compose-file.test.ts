@@ -96,6 +96,13 @@ describe('process 1 and its streams', () => {
     });
   });
 
+  // That release answers a change of these keys with a fresh root disk.
+  test('on a server of 0.5.0 with apply.keep_init, a service has the keys that the client of 0.5.0 gave it', async () => {
+    const server = { layoutOf: async () => ({ own_networks: true, reason: '', earlier_services: [], keeps_init: true }) };
+    expect(await service('tty: true', '', server)).toEqual(await service('', '', withEarlier('web')));
+    expect((await service('init: false', '', server)).config).toMatchObject({ 'oci.init': 'false', 'oci.tty': 'true' });
+  });
+
   test('an earlier service stays as it is, with a warning, until its owner sets oci.init', async () => {
     expect(await service('init: false, tty: true', '', withEarlier('web'))).toEqual(await service(''));
     expect(warnings).toEqual([expect.stringContaining('incus stack down app')]);
