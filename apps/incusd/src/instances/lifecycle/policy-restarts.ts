@@ -96,10 +96,13 @@ export class PolicyRestarts {
     return this.pauses.has(id) && !this.runtime.isRunning(id);
   }
 
-  /** An evacuation has stopped it, and the restore of this member would start it. */
+  /**
+   * It is down, but counts as running until it gets a stop. Either an evacuation has stopped it, and the restore of this member would
+   * start it. Or it has ended with its host, and a workflow is about to restore its volumes.
+   */
   awaitsRestore(instance: InstanceRecord): boolean {
     if (!isMeantToRun(instance) || this.runtime.isRunning(instance.id)) return false;
-    return this.store.readNow((view) => findNodeById(view, instance.nodeId))?.state === 'evacuated';
+    return this.store.readNow((view) => findNodeById(view, instance.nodeId)?.state === 'evacuated' || areRestartsPaused(view, instance.id));
   }
 
   /** A stop during the pause, or before the restore. Must be called while holding the instance's lock. */
