@@ -1,15 +1,21 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { chmodSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import type { UpgradeState } from '@incus/api/cluster/upgrade.js';
 import type { UsageHistory } from '@incus/api/host/usage.js';
 import type { InstanceEgress } from '@incus/api/instances/egress.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { migrations } from '@incus/db/migrations/all.js';
+import { StateDirectory } from '@incus/drivers/instance/lxc/state/state-directory.js';
 import { SERVER_KEY, UsageStore } from '../../apps/incusd/src/monitoring/usage-history/usage-store.js';
-import { TestDaemon } from '../fixtures/daemon.js';
+import { hasCriu } from '../../tools/criu.mjs';
+import { type CommandResult, TestDaemon } from '../fixtures/daemon.js';
 import { TestEtcd } from '../fixtures/etcd.js';
 import { S3Client } from '../fixtures/s3-client.js';
+import { testIf } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
 
 jest.setTimeout(240_000);
@@ -77,7 +83,7 @@ describe.each(versionsWith('server'))('what version %s stored', (version) => {
     }
   });
 
-  test('on the members of a cluster is all there, and the cluster goes on', async () => {
+  test('on the members of a cluster is all there when they start together, and the cluster migrates directly to this schema', async () => {
     const facts = unpack(version, 'cluster');
     const members = ['m1', 'm2', 'm3'].map((name) => TestDaemon.at(join(PLACE, name), ['--fake']));
     const ours = { client: 'ours' } as const;
@@ -86,6 +92,10 @@ describe.each(versionsWith('server'))('what version %s stored', (version) => {
       await Promise.all(members.map((member) => member.becomeReady()));
       for (const member of members)
         for (const [path, before] of Object.entries(facts)) expectKept(JSON.parse(member.ok(['query', path], ours)), before, path);
+      for (const member of members) {
+        const schema = (): number => (JSON.parse(ok(member, 'query /1.0/x-upgrade')) as UpgradeState).schema;
+        await until(() => schema() === migrations.length, 20_000, 'the last schema step');
+      }
       members[2]?.ok(['profile', 'create', 'later'], ours);
       expect(members[0]?.ok(['profile', 'list', '--format', 'csv'], ours)).toContain('later');
     } finally {
@@ -107,6 +117,9 @@ async function launchLater(daemon: TestDaemon): Promise<void> {
 function expectFacts(daemon: TestDaemon, facts: Facts): void {
   for (const [path, before] of Object.entries(facts)) expectKept(JSON.parse(ok(daemon, `query ${path}`)), before, path);
 }
+
+/** The images have no programs. Services mount this directory. */
+const lendPrograms = (): void => cpSync('/bin/busybox', join(PLACE, 'programs/busybox'), { dereference: true });
 
 const changeJson = (path: string, changes: object): void =>
   writeFileSync(path, JSON.stringify({ ...(JSON.parse(readFileSync(path, 'utf8')) as object), ...changes }));
@@ -206,7 +219,7 @@ describe.each(versionsWith('stack'))('the stack of version %s', (version) => {
   let facts: Facts;
   beforeEach(async () => {
     facts = unpack(version, 'stack');
-    cpSync('/bin/busybox', join(PLACE, 'programs/busybox'), { dereference: true });
+    lendPrograms();
     daemon = TestDaemon.at(join(PLACE, 'server'));
     await daemon.launch();
   });
@@ -253,7 +266,7 @@ describe.each(versionsWith('routes'))('the routes and restrictions of version %s
   let facts: Facts;
   beforeEach(async () => {
     facts = unpack(version, 'routes');
-    cpSync('/bin/busybox', join(PLACE, 'programs/busybox'), { dereference: true });
+    lendPrograms();
     daemon = TestDaemon.at(join(PLACE, 'server'));
     await launchLater(daemon);
   });
@@ -335,3 +348,217 @@ test.each(versionsWith('etcd'))(
     }
   },
 );
+
+/** @returns The values of a query for one column. */
+function select(daemon: TestDaemon, database: 'global' | 'local', query: string): string[] {
+  const rows = daemon.ok(['admin', 'sql', database, query, '--format', 'csv'], { client: 'ours' });
+  return rows.split('\n').filter((row) => row !== '');
+}
+
+test('the exports of each version are imported with their settings, files and snapshots', async () => {
+  const daemon = await TestDaemon.start({ name: 'released-exports' });
+  try {
+    ok(daemon, 'storage create default dir');
+    ok(daemon, 'profile device add default root disk path=/ pool=default');
+    for (const version of versionsWith('exports')) {
+      unpack(version, 'exports');
+      const name = `from-${version}`;
+      ok(daemon, `import ${PLACE}/web.tar.gz ${name}`);
+      ok(daemon, `storage volume import default ${PLACE}/data.tar.gz ${name}`);
+      const notes = (): string =>
+        ok(daemon, `file pull ${name}/root/note -`) + ok(daemon, `storage volume file pull default ${name}/note -`);
+      expect(ok(daemon, `config get ${name} user.role`) + ok(daemon, `storage volume get default ${name} user.team`)).toBe('front\nshop\n');
+      expect([version, notes()]).toEqual([version, 'at the end\n'.repeat(2)]);
+      ok(daemon, `snapshot restore ${name} first`);
+      ok(daemon, `storage volume snapshot restore default ${name} first`);
+      expect([version, notes()]).toEqual([version, 'in the snapshot\n'.repeat(2)]);
+    }
+  } finally {
+    await daemon.discard();
+  }
+});
+
+describe.each(versionsWith('compose'))('the Compose file that version %s applied', (version) => {
+  const registry = join(PLACE, 'registry');
+  const environment = { SSL_CERT_FILE: join(registry, 'tls.crt') };
+  const file = join(PLACE, 'shop/compose.yaml');
+  let daemon: TestDaemon;
+  let server: ChildProcess;
+  let facts: Facts;
+  beforeEach(async () => {
+    facts = unpack(version, 'compose');
+    lendPrograms();
+    server = spawn(process.execPath, [join(ARCHIVES, 'registry.mjs'), registry, '5000'], { stdio: 'inherit' });
+    daemon = TestDaemon.at(join(PLACE, 'server'));
+    daemon.environment = environment;
+    await launchLater(daemon);
+  });
+  afterEach(async () => {
+    server.kill();
+    await daemon.dispose();
+  });
+
+  const apply = (): string => daemon.ok(['apply', '-f', file], { client: 'ours', env: environment });
+  const rowsOf = (name: string): string => ok(daemon, `exec ${name} -- /bin/busybox cat /data/rows /state/rows`);
+
+  test('is a stack, and keeps its instances, data and schedules through an apply, a new image and the change to its own networks', async () => {
+    expectFacts(daemon, facts);
+    ok(daemon, 'stack start shop');
+    expect(ok(daemon, 'stack list -f csv')).toBe('shop,RUNNING,2/2,\n');
+    expect(errorOf(daemon, 'stack down shop')).toContain('keeps data in /state');
+
+    const ids = (): string => ok(daemon, 'list -f csv -c n,volatile.uuid');
+    const before = ids();
+    for (const tag of [1, 2]) {
+      writeFileSync(file, readFileSync(file, 'utf8').replace('app:1', `app:${tag}`));
+      apply();
+      expect([ids(), rowsOf('db')]).toEqual([before, 'named\nunnamed\n']);
+      expect(ok(daemon, 'exec db -- /bin/busybox cat /version')).toBe(`image ${tag}\n`);
+    }
+    expect(ok(daemon, 'storage volume get default shop_data snapshots.schedule')).toBe('@daily\n');
+    await until(() => errorOf(daemon, 'exec web -- /bin/busybox wget -qO- http://db/rows') === '', 20_000, 'web to reach db by its name');
+
+    ok(daemon, 'stack down shop');
+    apply();
+    expect(rowsOf('shop-db')).toBe('named\nunnamed\n');
+  });
+});
+
+test.each(versionsWith('killed-change'))('a copy during which version %s was killed is undone, and its name is free', async (version) => {
+  const facts = unpack(version, 'killed-change');
+  const daemon = TestDaemon.at(join(PLACE, 'server'));
+  const JOURNAL = 'SELECT name FROM volume_intents';
+  const local = new DatabaseSync(join(daemon.dir, 'database/local.db'), { readOnly: true });
+  expect(local.prepare(JOURNAL).all()).toMatchObject([{ name: 'half' }]);
+  local.close();
+  const staging = join(daemon.dir, 'storage-pools/default/.staging');
+  const halves = (): string[] => readdirSync(staging).filter((name) => name.startsWith('volume-'));
+  expect(halves()).toHaveLength(1);
+  try {
+    await daemon.launch();
+    await until(() => select(daemon, 'local', JOURNAL).length + halves().length === 0, 20_000, 'the recovery');
+    expectFacts(daemon, facts);
+    ok(daemon, 'copy web half');
+    expect(ok(daemon, 'file pull half/root/note -')).toBe('kept through a crash\n');
+  } finally {
+    await daemon.discard();
+  }
+});
+
+describe.each(versionsWith('killed-update'))('the update of a stack during which version %s was killed', (version) => {
+  let daemon: TestDaemon;
+  beforeEach(() => {
+    unpack(version, 'killed-update');
+    lendPrograms();
+    daemon = TestDaemon.at(join(PLACE, 'server'));
+  });
+  afterEach(() => daemon.dispose());
+
+  /** The time of the rollback point decides what the recovery does. */
+  async function recoverAfter(minutes: number): Promise<void> {
+    const createdAt = new Date(Date.now() - minutes * 60_000).toISOString();
+    const patch = `UPDATE applied_sets SET checkpoints = json_set(checkpoints, '$.open.createdAt', '${createdAt}') || '';`;
+    writeFileSync(join(daemon.dir, 'database/patch.global.sql'), patch);
+    await daemon.launch();
+    await until(() => select(daemon, 'global', 'SELECT id FROM workflows').length === 0, 60_000, 'the recovery');
+  }
+
+  function expectFormerService(): void {
+    expect(ok(daemon, 'stack list -f csv')).toMatch(/^shop,RUNNING,/);
+    expect(ok(daemon, 'exec shop-db -- /bin/busybox cat /version /data/note')).toBe('image 1\nbefore the update\n');
+  }
+
+  test('is rolled back if the server returns at once', async () => {
+    await recoverAfter(0);
+    expectFormerService();
+  });
+
+  test('keeps the newer data after a long outage, until the stack is rolled back by hand', async () => {
+    await recoverAfter(60);
+    expect(ok(daemon, 'stack list -f csv')).toMatch(/^shop,INTERRUPTED,/);
+    expect(ok(daemon, 'storage volume file pull default shop_tables/note -')).toBe('during the update\n');
+    ok(daemon, 'stack rollback shop --yes');
+    expectFormerService();
+  });
+});
+
+describe.each(versionsWith('policies'))('the policies and histories of version %s', (version) => {
+  let daemon: TestDaemon;
+  let facts: Facts;
+  beforeEach(async () => {
+    facts = unpack(version, 'policies');
+    lendPrograms();
+    daemon = TestDaemon.at(join(PLACE, 'server'));
+    await launchLater(daemon);
+  });
+  afterEach(() => daemon.dispose());
+
+  /** @returns The head and the body of the response. */
+  function visit(host: string, path: string, ...flags: string[]): string {
+    const options = ['--silent', '--include', '--insecure', '--noproxy', '*', '--resolve', `${host}:443:127.0.0.1`, ...flags];
+    return spawnSync('curl', [...options, `https://${host}${path}`], { encoding: 'utf8' }).stdout;
+  }
+
+  test('the reasons of stops are known, the services inherit the policy of their stack, and the routes keep their options', async () => {
+    expectFacts(daemon, facts);
+    const ends = ok(daemon, 'query /1.0/x-instance-ends/site-job');
+    for (const part of ['"exited"', '"exit_status": 3', 'no luck']) expect(ends).toContain(part);
+    expect(ok(daemon, 'query /1.0/x-instance-ends/site-front')).toContain('"requested"');
+
+    expect(ok(daemon, 'config get site-job backups.keep --expanded')).toBe('7d,4w\n');
+    ok(daemon, 'stack set site backups.keep=3d');
+    expect(ok(daemon, 'config get site-job backups.keep --expanded')).toBe('3d\n');
+
+    ok(daemon, 'start site-front');
+    await until(() => visit('docs.localhost', '/manual/version').endsWith('image 1\n'), 30_000, 'the route below a path');
+    expect(visit('docs.localhost', '/manual/version')).toMatch(/^x-release: kept/im);
+    expect(visit('locked.localhost', '/version')).toMatch(/^HTTP\S+ 401/);
+    expect(visit('locked.localhost', '/version', '--user', 'ann:released')).toContain('image 1\n');
+    expect(visit('office.localhost', '/version')).toMatch(/^HTTP\S+ 403/);
+    expect(visit('www.localhost', '/version')).toMatch(/^location: https:\/\/locked\.localhost\/version/im);
+  });
+
+  test('the colleague logs in again, sees only the shared project, and is held to its quota', () => {
+    const asAnn = (line: string): CommandResult =>
+      daemon.incus(line.split(' '), { client: 'ours', env: { INCUS_CONF: join(PLACE, 'ann') } });
+    expect(asAnn(`remote add office ${ok(daemon, 'auth client-token user/ann --quiet').trim()}`)).toMatchObject({ status: 0 });
+    expect(asAnn('project list office: -f csv -c n').stdout).toMatch(/^team.*\n$/);
+    expect(asAnn('init --empty office:first')).toMatchObject({ status: 0 });
+    expect(asAnn('init --empty office:second').stderr).toMatch(/maximum number of instances/i);
+    ok(daemon, 'delete first --project team');
+
+    ok(daemon, 'project unshare team ann');
+    expect(asAnn('list office:')).toMatchObject({ status: 1 });
+    ok(daemon, 'project delete team');
+  });
+});
+
+describe.each(versionsWith('memory'))('the container that version %s saved', (version) => {
+  const volume = join(PLACE, 'server/storage-pools/default/containers/saved');
+  /** Its program creates this when it boots. */
+  const hasBooted = (): boolean => existsSync(join(volume, 'rootfs/booted'));
+  const host = execFileSync(join(ARCHIVES, 'host.sh'), { encoding: 'utf8' });
+  const canResume = hasCriu() && host === readFileSync(join(ARCHIVES, version, 'memory-host.txt'), 'utf8');
+  let daemon: TestDaemon;
+  let facts: Facts;
+  beforeEach(async () => {
+    facts = unpack(version, 'memory');
+    daemon = TestDaemon.at(join(PLACE, 'server'));
+    await daemon.launch();
+  });
+  afterEach(() => daemon.dispose());
+
+  test('has a state whose seal is valid, and boots without it', async () => {
+    expectFacts(daemon, facts);
+    const [key] = select(daemon, 'global', 'SELECT secret FROM state_keys');
+    expect(await new StateDirectory(join(volume, 'state'), Buffer.from(String(key), 'hex')).open()).toMatchObject({ version: 1 });
+    ok(daemon, 'start saved --stateless');
+    await until(hasBooted, 10_000, 'the boot');
+  });
+
+  testIf(canResume, 'needs CRIU, and the CPU registers and cgroups of the host that saved it')('resumes', () => {
+    ok(daemon, 'start saved');
+    expect(ok(daemon, 'list saved -f csv -c s')).toBe('RUNNING\n');
+    expect([hasBooted(), existsSync(join(volume, 'state'))]).toEqual([false, false]);
+  });
+});
