@@ -1,4 +1,4 @@
-/** `npm run bench:disks [-- ROUNDS]`: a launch without disks and with three, beside release 0.4.0. The two take turns. It only prints. */
+/** `npm run bench:disks [-- ROUNDS]`: a launch without disks and with three, beside the previous release, in turns. It only prints. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../../tools/test/place.mjs';

@@ -12,13 +12,14 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { messageOf } from '@incus/base/fault.js';
 import { TestEtcd } from '../fixtures/etcd.js';
+import { previousRelease } from '../fixtures/upgrade/versions.js';
 import { measureDeath } from './fleet/death.js';
 import { Fleet } from './fleet/fleet.js';
 import { keep, kept, type Part, type Results } from './fleet/kept-results.js';
 import type { Programs } from './fleet/member.js';
 import { type Figures, measureFleet, OPERATIONS, type OperationName } from './fleet/operations.js';
 import { growPopulation, populate, populateJoiners, SMALLEST } from './fleet/population.js';
-import { fakePrograms, realPrograms, releasedCheckout, stockPrograms } from './fleet/programs.js';
+import { fakePrograms, realPrograms, stockPrograms } from './fleet/programs.js';
 import { measureRealCluster } from './fleet/real-cluster.js';
 import { report, stockReport } from './fleet/report.js';
 import { conditionsWhenQuiet, writeResult } from './result-files.mjs';
@@ -36,7 +37,7 @@ const PARTS: { readonly [Name in Part]: () => Promise<Results[Name]> } = {
     const etcd = await TestEtcd.start();
     return standing('etcd', { instances: 5000, etcd }).finally(() => etcd.dispose());
   },
-  released: () => standing('released', { instances: 5000, checkout: releasedCheckout('0.4.0'), operations: ['health'] }),
+  released: () => standing('released', { instances: 5000, checkout: previousRelease(), operations: ['health'] }),
   'death-4': () => death(4),
   'death-500': () => death(500),
   'death-2000': () => death(2000),

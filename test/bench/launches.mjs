@@ -1,6 +1,6 @@
 /**
  * `npm run bench:launches [-- COUNT]`: many launches, and the first scrape after a minute at rest, beside stock Incus 7.0.2 and
- * release 0.3.0. Each daemon has the host to itself. It only prints.
+ * the previous release. Each daemon has the host to itself. It only prints.
  */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -22,7 +22,7 @@ console.log(await conditionsWhenQuiet());
 const ours = await measure(new Daemon('ours', join(root, 'bin/incusd'), join(root, 'bin/incus'), '', '10.119.0'), REST_MS);
 const former = await measure(new Daemon('former', join(released, 'bin/incusd'), join(root, 'bin/incus'), '', '10.119.16'), 0);
 const stock = await measure(new Daemon('stock', stockDaemon, stockClient, '', '10.119.8'), REST_MS);
-print('main thread for one launch, beside 0.3.0', 'ms', ours.mainMs, former.mainMs, 0.6);
+print('main thread for one launch, beside the previous release', 'ms', ours.mainMs, former.mainMs, 1.1);
 print(`launch of ${count} containers, beside stock`, 's', ours.seconds, stock.seconds, 0.25);
 print('first scrape after a minute at rest, beside stock', 'ms', ours.scrapeMs, stock.scrapeMs, 0.5);
 

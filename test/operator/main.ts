@@ -7,7 +7,7 @@ import { STEP_KINDS } from './steps/all.js';
 import { whyNoStalls } from './disks.js';
 import { RESTIC } from './cluster.js';
 import { isCut } from './cuts.js';
-import { canMakeHosts } from './hosts.js';
+import { canMakeHosts } from '../fixtures/hosts.js';
 
 const { values } = parseArgs({
   options: {
@@ -65,7 +65,6 @@ const unknown = [...values.without, ...values.only].find((kind) => !(kind in STE
 if (unknown !== undefined) throw new Error(`Unknown kind of step "${unknown}": use one of ${Object.keys(STEP_KINDS).join(', ')}`);
 const isChosen = (kind: string): boolean => !values.without.includes(kind) && (values.only.length === 0 || values.only.includes(kind));
 
-if (numberOf('upgrades', 1) > 0 && !values.real) throw new Error('--upgrades needs --real: the fake drivers of 0.4.0 run no Compose file');
 if (numberOf('saved', 1) > 0 && !values.real) throw new Error('--saved needs --real: the fake drivers save no memory');
 
 const stalls = numberOf('stalls', 1);

@@ -1,6 +1,6 @@
 /** The random operator: rounds of everyday commands, each from an empty cluster to an empty one. See docs/internals/operator.md. */
 import { existsSync } from 'node:fs';
-import { released } from '../fixtures/upgrade/versions.js';
+import { previousRelease } from '../fixtures/upgrade/versions.js';
 import { Seeded } from '../simulation/seeded.js';
 import { chooseAction, chooseEnding, type Mix } from './choose.js';
 import { closingCommands } from './closing.js';
@@ -38,7 +38,7 @@ export interface OperatorOptions extends Mix {
   readonly saved?: number;
   /** The share of the protected rounds that begin on a single server. */
   readonly singles?: number;
-  /** The share of those that begin on release 0.4.0. */
+  /** The share of those that begin on the previous release. */
   readonly upgrades?: number;
   readonly isReal?: boolean;
   /** For how long it may shorten the script of each finding. */
@@ -196,7 +196,7 @@ export class Operator {
 
   private startCluster({ isSingle, isReleased } = USUAL_BEGINNING): Promise<OperatedCluster> {
     const { isReal = false, stalls = 0, outageKinds = [] } = this.options;
-    const installation = isReleased ? released('0.4.0') : undefined;
+    const installation = isReleased ? previousRelease() : undefined;
     return OperatedCluster.start({ isReal, canStall: stalls > 0, canCut: outageKinds.some(isCut), isSingle, installation });
   }
 

@@ -1,4 +1,4 @@
-/** Generated from the declarations of the helpers. The server begins on release 0.5.0, and each test builds on those before it. */
+/** Generated from the declarations of the helpers. The server begins on the previous release. Each test builds on the last. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { HelperSite, INGRESS_ADDRESS, OBSTACLES } from '../fixtures/helper-site.
 import { RouteClient } from '../fixtures/routed-app.js';
 import { testUnless } from '../fixtures/skip.js';
 import { until } from '../fixtures/until.js';
-import { released } from '../fixtures/upgrade/versions.js';
+import { previousRelease } from '../fixtures/upgrade/versions.js';
 import { ROOT } from '../harness/root.js';
 
 jest.setTimeout(240_000);
@@ -34,7 +34,7 @@ async function kill(processes: readonly ProcessIdentity[]): Promise<void> {
 }
 
 beforeAll(async () => {
-  site = await HelperSite.start(released('0.5.0'));
+  site = await HelperSite.start(previousRelease());
   site.populate();
   for (const kind of PRESENT) await site.untilServes(kind);
 });

@@ -8,10 +8,10 @@ import { TestDaemon } from '../fixtures/daemon.js';
 import { networkedBusyboxImage } from '../fixtures/images/images.js';
 import { INTERNET_ADDRESS, MockInternet } from '../fixtures/mock-internet.js';
 import { until } from '../fixtures/until.js';
-import { released } from '../fixtures/upgrade/versions.js';
+import { previousRelease } from '../fixtures/upgrade/versions.js';
 import { ROOT } from '../harness/root.js';
 
-/** The guest `job` starts under release 0.5.0, and then gets entries for addresses and instances. Each test builds on those before it. */
+/** The guest `job` starts under the previous release, and then gets entries for addresses and instances. Each test builds on the last. */
 
 jest.setTimeout(300_000);
 const PATIENCE_MS = 5_000;
@@ -51,7 +51,7 @@ async function serve(key: string, page: string): Promise<void> {
 beforeAll(async () => {
   internet = await MockInternet.start(['good.test', 'other.test']);
   await internet.serveDefaults();
-  daemon = await TestDaemon.start({ name: 'egress-entries', installation: released('0.5.0') });
+  daemon = await TestDaemon.start({ name: 'egress-entries', installation: previousRelease() });
   ok(`image import ${(await networkedBusyboxImage(join(internet.directory, 'image'))).metadataPath} --alias busybox`);
   ok(`config set egress.nameservers=${INTERNET_ADDRESS}`);
   ok('storage create default dir');
@@ -69,7 +69,7 @@ afterAll(async () => {
   await daemon.dispose();
 });
 
-test('an upgrade from release 0.5.0 keeps open connections and refusals', async () => {
+test('an upgrade keeps open connections and refusals', async () => {
   const lookUp = (): string => sh('job', 'getent ahostsv4 good.test').split(' ')[0] ?? '';
   get('unseen.test');
   const kept = await background('job', 'socat - TCP4:good.test:22');

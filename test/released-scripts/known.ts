@@ -1,52 +1,45 @@
-/** The only results that may differ from those of a release: wrong ones that were corrected, and holes that were closed. */
-
-export const RELEASES = ['0.3.0', '0.4.0'] as const;
-export type Release = (typeof RELEASES)[number];
+/** The only results that may differ from those of the previous release. Each has an entry in the changelog. */
 
 export const CLIENTS = ['old', 'new'] as const;
 export type Client = (typeof CLIENTS)[number];
 
 export interface KnownDifference {
   readonly script: string;
-  readonly releases: readonly Release[];
   readonly clients: readonly Client[];
   /** A part of the release's output, and what replaces it. The rest must still agree. */
   readonly was: string;
   readonly now: string;
-  readonly reason: string;
+  /** A `###` heading in this release's section of `CHANGELOG.md`. */
+  readonly heading: string;
 }
 
 export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   {
-    script: 'containers/readonly-disk',
-    releases: ['0.3.0', '0.4.0'],
-    clients: ['old', 'new'],
-    was: 'after a remount: changed',
-    now: 'after a remount: original',
-    reason: 'A closed hole: the root of a container could write to a read-only disk',
-  },
-  {
-    script: 'commands/backup-in-place',
-    releases: ['0.3.0'],
-    clients: ['old', 'new'],
-    was: 'snapshots: 0',
-    now: 'snapshots: 1',
-    reason: 'The restore of a wrong backup destroyed the present data. That is now in a snapshot, of which at most three stay',
-  },
-  {
-    script: 'commands/file-trees',
-    releases: ['0.3.0'],
+    script: 'commands/export-again',
     clients: ['new'],
-    was: 'pull: 1\nfetched/site/css/main.css:body\nfetched/site/index.html:old',
-    now: 'fetched/site/css/main.css:body\nfetched/site/index.html:new',
-    reason: 'A second pull into the same directory failed, and left the former files',
+    was: 'second export: 0\nsecond',
+    now: 'second export: 1\nfirst',
+    heading: 'Export does not overwrite a file',
   },
   {
-    script: 'commands/wrong-use',
-    releases: ['0.3.0'],
+    script: 'commands/info-secrets',
     clients: ['new'],
-    was: 'start: 0',
-    now: 'start: 1',
-    reason: 'Without its argument, a command did nothing and reported success. Incus 7.0 fails too',
+    was: 'shown: 1',
+    now: 'shown: 0',
+    heading: 'Info hides secrets',
+  },
+  {
+    script: 'commands/former-flags',
+    clients: ['new'],
+    was: '--set: 0\n--merge: 0',
+    now: '--set: 1\n--merge: 1',
+    heading: 'Apply has no --set and no --merge',
+  },
+  {
+    script: 'commands/former-key',
+    clients: ['old', 'new'],
+    was: 'set: 0',
+    now: 'set: 1',
+    heading: 'Health reports every error',
   },
 ];

@@ -116,8 +116,8 @@ ${sections.join('\n')}
 ${BENCHMARKS.map(({ script, measures }) => `| \`npm run ${script}\` | ${measures} |`).join('\n')}
 | \`npm run bench -- --all\` | all of these, one after the other, in about 80 minutes, plus several hours for availability. It installs what they need |
 | \`npm run bench -- --only create,files\` | single sections; writes nothing |
-| \`npm run bench:launches\` | 200 launches, beside release 0.3.0 and stock Incus |
-| \`npm run bench:disks\` | a launch without disks and with three, beside release 0.4.0 |
+| \`npm run bench:launches\` | 200 launches, beside the previous release and stock Incus |
+| \`npm run bench:disks\` | a launch without disks and with three, beside the previous release |
 `;
 
 writeFileSync(join(root, 'docs/reference/performance.md'), summary);

@@ -25,9 +25,7 @@ export const PREPARATIONS = [
   { name: 'packaged Node', needs: ['npm packages', 'restic', 'build'] },
   { name: 'released packages', needs: ['test packages', 'npm packages', 'build'] },
   { name: 'previous release', needs: ['test packages', 'npm packages', 'build'] },
-  { name: 'earlier release', needs: ['previous release'] },
 
-  { name: 'released daemons', needs: ['earlier release'] },
   { name: 'Debian 13 host', needs: ['Debian hosts'] },
   { name: 'build hosts', needs: ['Debian 13 host'] },
   { name: 'stock daemon 7.0', needs: ['stock programs'] },
@@ -43,7 +41,7 @@ export const PREPARATIONS = [
   { name: 'git and npm image', needs: ['container image'] },
   { name: 'emulated hosts', needs: ['container image'] },
   { name: 'real host', needs: ['test packages'], installs: ['mmdebstrap', 'e2fsprogs'] },
-  { name: 'packages for the real host', needs: ['released daemons', 'packaged Node'] },
+  { name: 'packages for the real host', needs: ['previous release', 'packaged Node'] },
   { name: 'Windows client', needs: ['npm packages', 'build'] },
   { name: 'Ansible', needs: ['test packages'] },
   { name: 'benchmark packages', needs: ['test packages'], installs: ['iperf3', 'strace'] },

@@ -111,12 +111,6 @@ const STEPS = {
     make('test/installed/released.mjs');
   },
   'previous release'() {
-    make('test/fixtures/released-daemon.mjs', '0.4.0');
-  },
-  'earlier release'() {
-    make('test/fixtures/released-daemon.mjs', '0.3.0');
-  },
-  'released daemons'() {
     make('test/fixtures/released-daemon.mjs');
   },
   'web servers'() {

@@ -153,7 +153,7 @@ export const SUITES = [
   ),
 
   // The tests from here on spend part of their time waiting. The simulations only compute, so they come last and fill the gaps.
-  onHost('released-scripts', ['test/released-scripts/'], 'previous release', 'earlier release'),
+  onHost('released-scripts', ['test/released-scripts/'], 'previous release'),
   {
     ...onHost('system/containers', system('quickstart. lxc-driver.')),
     tier: 'test',
@@ -173,7 +173,7 @@ export const SUITES = [
   onHost('confinement', ['test/confinement/']),
   // Its clients keep the cores busy, and they time out if other tests starve the daemons.
   { ...onHost('system/upgrade', system('cluster-upgrade-previous.'), 'previous release'), cores: 'all' },
-  { ...onHost('system', ['test/system/'], 'packaged Node', 'previous release', 'S3 server'), environment: WITH_SCREENSHOTS },
+  { ...onHost('system', ['test/system/'], 'packaged Node', 'previous release', 'S3 server', 'CRIU'), environment: WITH_SCREENSHOTS },
   { name: 'simulation/machines', tier: 'test', tests: ['test/simulation/machines/machines.'], needs: BUILT, fillsWaits: true },
   { name: 'simulation', tier: 'test', tests: ['test/simulation/'], needs: BUILT },
 
@@ -234,16 +234,10 @@ export const SUITES = [
     'release/helpers',
     release('helpers. helper-faults.'),
     [...INSTANCES, ...NETWORKS, ...drivers('haproxy/'), ...daemon('ingress/proxy/ monitoring/ storage/buckets/s3/')],
-    'released daemons',
+    'previous release',
   ),
-  slow('release/compose-upgrade', release('compose-upgrade.'), [...INSTANCES, ...CLIENTS, ...daemon('stacks/apply/')], 'released daemons'),
   {
-    ...slow(
-      'release/upgrades',
-      release('cluster-upgrade. upgrade-from-'),
-      [...CLUSTER, ...BACKUPS, ...daemon('protection/replication/')],
-      'released daemons',
-    ),
+    ...slow('release/upgrades', release('cluster-upgrade.'), CLUSTER),
     // As for system/upgrade: a starved daemon starts later than its clients wait.
     cores: 'all',
   },

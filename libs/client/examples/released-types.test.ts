@@ -3,11 +3,11 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { PREVIOUS } from '../../../test/fixtures/released-sources.mjs';
 import { testIf } from '../../../test/fixtures/skip.js';
 
-/** Programs that compile against a released version of the library compile against this one. */
+/** Programs that compile against the previous release of the library compile against this one. */
 const ROOT = join(import.meta.dirname, '../../..');
-const RELEASES = ['9dfa23c', '4a6279e4', 'fba47ad2', 'a6092055', '6538bcf6'];
 const SOURCES = ['libs/client/src', 'libs/api/src', 'libs/base/src'];
 const work = mkdtempSync(join(tmpdir(), 'incus-client-types-'));
 afterAll(() => rmSync(work, { recursive: true }));
@@ -29,9 +29,7 @@ function declare(name: string, root: string): string {
     const text = readFileSync(join(outDir, file), 'utf8')
       .replace(/@incus\/(\w+)\//g, `${outDir}/libs/$1/src/`)
       // Classes with hidden members are only compatible with themselves.
-      .replace(/^ *(private|protected) .*\n/gm, '')
-      // The releases disagree on this method. The programs below use it in the way of each.
-      .replace(name === 'now' ? /$^/ : /^ *events[<(].*AsyncGenerator.*\n/m, '');
+      .replace(/^ *(private|protected) .*\n/gm, '');
     writeFileSync(join(outDir, file), text);
     return text;
   });
@@ -52,7 +50,8 @@ beforeAll(() => {
 const hasHistory = spawnSync('git', ['rev-parse', '--is-shallow-repository'], { cwd: ROOT, encoding: 'utf8' }).stdout === 'false\n';
 const withHistory = testIf(existsSync(join(ROOT, '.git')) && hasHistory, 'needs the whole git history');
 
-withHistory.each(RELEASES)('every export of %s is still there, with a compatible type', (release) => {
+withHistory(`every export of ${PREVIOUS.version} is still there, with a compatible type`, () => {
+  const release = PREVIOUS.commit;
   const sources = join(work, `sources-${release}`);
   mkdirSync(sources);
   execFileSync('sh', ['-c', 'git archive "$@" | tar -x -C "$0"', sources, release, ...SOURCES], { cwd: ROOT });
@@ -74,7 +73,7 @@ withHistory.each(RELEASES)('every export of %s is still there, with a compatible
   expect(errorsOf(program)).toBe('');
 });
 
-test('events can be used untyped, as in 9dfa23c, and typed, as in 4a6279e4', () => {
+test('events can be used untyped and typed', () => {
   const program = `declare const incus: now.Incus;
     declare const options: now.FeedOptions;
     const feed: AsyncGenerator<now.Event, void, undefined> = incus.events(options);

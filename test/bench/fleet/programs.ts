@@ -1,5 +1,4 @@
 /** The programs that a fleet can run. */
-import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { RESTIC } from '../../../tools/restic.mjs';
 import { ROOT } from '../../harness/root.js';
@@ -11,11 +10,6 @@ export function realPrograms(checkout = ROOT): Programs {
 
 export function fakePrograms(checkout = ROOT): Programs {
   return { ...realPrograms(checkout), flags: ['--fake'], environment: { INCUS_RESTIC: RESTIC } };
-}
-
-/** @returns The built checkout of a release. */
-export function releasedCheckout(version: string): string {
-  return execFileSync(process.execPath, [join(ROOT, 'test/fixtures/released-daemon.mjs'), version], { encoding: 'utf8' }).trim();
 }
 
 export function stockPrograms(): Programs {

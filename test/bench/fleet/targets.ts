@@ -40,7 +40,7 @@ export function targetRows(): string[][] {
     row('`protection list`, against 5,000', growth(medium, 'protection', 1), 12),
     row('A list, against 5,000', growth(medium, 'list', 1), 12),
     row('A profile change, against 5,000', growth(medium, 'profile', 1), 12),
-    row('Health at 5,000, against release 0.4.0', ratio(cpuOf(medium, 'health', 1), cpuOf(kept('released'), 'health', 1)), 0.05),
+    row('Health at 5,000, against the previous release', ratio(cpuOf(medium, 'health', 1), cpuOf(kept('released'), 'health', 1)), 1.2),
     row('The longest block in any of these, against 100', ratio(longestBlock(large), longestBlock(small)), 2),
     row('The first of 2,000 instances runs again, against 4', ratio(kept('death-2000')?.firstMs, kept('death-4')?.firstMs), 1.5),
     row('CPU time for each of 2,000 instances, against 500', ratio(perInstance('death-2000'), perInstance('death-500')), 1.2),

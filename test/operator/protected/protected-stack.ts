@@ -106,7 +106,7 @@ export class ProtectedStack {
     this.content = { ...this.content, builds: Object.fromEntries(this.file.map((one) => [instanceOf(one), build])) };
   }
 
-  /** By the name of the stack, or as in release 0.4.0. */
+  /** By the name of the stack, or by those of its services. */
   async protect(isByStack = this.random.chance(0.5)): Promise<void> {
     if (isByStack) await this.incus(`protection enable shop --schedule ${SCHEDULE}`);
     else await this.incus(`protection enable ${this.file.map(instanceOf).join(' ')}`).then(() => this.scheduleOnService());

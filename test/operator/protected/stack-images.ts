@@ -1,7 +1,7 @@
 /** The registry with the image of the stack. Each build replaces the tag, and has its number in the variable `BUILD`. */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { join } from 'node:path';
+import type { ChildProcess } from 'node:child_process';
 import type { MemberHost } from '../../fixtures/fake-cluster.js';
+import { relayPort } from '../../fixtures/hosts.js';
 import { OciRegistry } from '../../fixtures/oci-registry.js';
 
 /** @param runtimeConfig The `config.json` of a root disk. */
@@ -33,7 +33,7 @@ export class StackImages {
 
   /** @returns Its number. */
   publish(): string {
-    if (this.builds === 0 && this.hosts.length > 0) this.relay();
+    if (this.builds === 0 && this.hosts.length > 0) this.relays.push(...relayPort(this.hosts, this.registry.port, this.directory));
     const build = String(++this.builds);
     this.registry.publish('shop', 'latest', { files: { build }, config: { Env: ['PATH=/bin', `BUILD=${build}`] }, isEmpty: !this.isReal });
     return build;
@@ -42,16 +42,5 @@ export class StackImages {
   stop(): Promise<void> {
     for (const relay of this.relays) relay.kill();
     return this.registry.stop();
-  }
-
-  /** Each host has a loopback interface of its own. */
-  private relay(): void {
-    const { port } = this.registry;
-    const socket = join(this.directory, 'registry.socket');
-    const commands = [
-      ['socat', `UNIX-LISTEN:${socket},fork`, `TCP:127.0.0.1:${port}`],
-      ...this.hosts.map(({ within }) => [...within, 'socat', `TCP-LISTEN:${port},bind=127.0.0.1,fork`, `UNIX:${socket}`]),
-    ];
-    for (const [program = '', ...args] of commands) this.relays.push(spawn(program, args, { stdio: 'ignore' }));
   }
 }
