@@ -66,7 +66,7 @@ describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('
   /** dpkg's record is all that tells the packages which release they replace. */
   const claimRelease = (version: string): string =>
     system.shell(`sed -i '/^Package: incus-ts$/,/^$/s/^Version: .*/Version: ${version}/' /var/lib/dpkg/status`);
-  const versions = (): string => system.ok('dpkg-query', '--show', 'incus-ts*');
+  const versions = (): string => system.ok('dpkg-query', '--show', '--showformat=${Package} ${Version} ${Status}\\n', 'incus-ts*');
 
   test('the packages refuse to replace a running server of a release before 0.5.0, and name both ways', () => {
     system.install(system.bring(script('test/installed/released.mjs')));
@@ -86,6 +86,15 @@ describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('
     system.ok('systemctl', 'start', 'incusd.socket', 'incusd.service');
     expect([versions(), initOf('old')]).toEqual([before, init]);
     claimRelease('0.5.0');
+    // As in a cluster whose members all have 0.5.0, before its schema step.
+    const unfinalized = { finalize: 'manual', members: [{ schema: 26 }], release: '0.4.0', schema: 25 };
+    system.shell(
+      `printf '#!/bin/sh\\ncat <<END\\n%s\\nEND\\n' '${JSON.stringify(unfinalized, undefined, '\t')}' >/usr/local/bin/incus; chmod +x /usr/local/bin/incus`,
+    );
+    const result = system.run('sh', '-c', 'PATH=/usr/local/bin:$PATH dpkg --unpack "$@"', 'sh', ...ours);
+    system.ok('rm', '/usr/local/bin/incus');
+    expect(result).toMatchObject({ status: 1, output: expect.stringContaining('its upgrade to 0.5.0 is not finalized') });
+    expect(versions()).toBe(before.replace('0.4.0', '0.5.0'));
   });
 
   test('an upgrade from the previous release leaves instances running', async () => {

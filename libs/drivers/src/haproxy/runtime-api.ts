@@ -71,7 +71,7 @@ export class RuntimeApi {
    * @param isForeign Gets the names of its tables. @returns Whether it was ended.
    */
   async endIfForeign(pid: number, isForeign: (tables: readonly string[]) => boolean): Promise<boolean> {
-    const answer = await this.ask(pid, { line: 'show table', expect: ANY_ANSWER });
+    const answer = await this.ask(pid, { line: 'show table', expect: /^# table/ });
     const tables = Array.from(answer.matchAll(/^# table: ([^,]+),/gm), ([, name = '']) => name);
     return isForeign(tables) && process.kill(pid, 'SIGTERM');
   }
