@@ -1,17 +1,16 @@
-#!/usr/bin/env node
-/**
- * The Debian packages of a released commit, to upgrade from: built from this clone's history once and kept in INCUS_TEST_CACHE.
- * Takes a few minutes the first time. Prints the paths, one a line.
- */
-import { execFileSync } from 'node:child_process';
-import { readdirSync } from 'node:fs';
+/** The Debian packages of the previous release, from this clone's history. `node test/installed/released.mjs` builds them ahead of the tests. */
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fromReleased } from '../fixtures/released-sources.mjs';
+import { cached, run } from '../fixtures/images/debian-disk.mjs';
+import { fromReleased, PREVIOUS } from '../fixtures/released-sources.mjs';
 
-const packages = fromReleased('9d86195f8', (checkout) => {
-  const out = join(checkout, '../packages');
-  const args = ['tools/package/main.mjs', 'incus-ts-node', 'incus-ts-client', 'incus-ts', '--out', out];
-  execFileSync(process.execPath, args, { cwd: checkout, stdio: ['ignore', 'ignore', 'inherit'] });
-  return out;
-});
-for (const name of readdirSync(packages)) console.log(join(packages, name));
+export async function releasedPackages() {
+  const { commit } = PREVIOUS;
+  const directory = await cached(`packages-${commit}`, async (_work, made) => {
+    const checkout = fromReleased(commit, (built) => built);
+    run(process.execPath, join(checkout, 'tools/package/main.mjs'), 'incus-ts-node', 'incus-ts-client', 'incus-ts', '--out', made);
+  });
+  return (await readdir(directory)).filter((name) => name.endsWith('.deb')).map((name) => join(directory, name));
+}
+
+if (process.argv[1] === import.meta.filename) console.log((await releasedPackages()).join('\n'));

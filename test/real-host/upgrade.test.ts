@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { PREVIOUS } from '../fixtures/released-sources.mjs';
 import { expectGuestsWork, firstDay } from './first-day.js';
-import { releasedPackages } from './released.mjs';
+import { releasedPackages } from '../installed/released.mjs';
 import { initialize } from './saved-states.js';
 import { scenario } from './scenario.js';
 

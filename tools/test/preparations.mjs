@@ -23,8 +23,8 @@ export const PREPARATIONS = [
   { name: 'VM image', needs: ['stock programs'] },
   { name: 'Debian hosts', needs: ['container image', 'npm packages'] },
   { name: 'packaged Node', needs: ['npm packages', 'restic', 'build'] },
-  { name: 'released packages', needs: ['test packages', 'npm packages', 'build'] },
   { name: 'previous release', needs: ['test packages', 'npm packages', 'build'] },
+  { name: 'released packages', needs: ['previous release', 'packaged Node'] },
 
   { name: 'Debian 13 host', needs: ['Debian hosts'] },
   { name: 'build hosts', needs: ['Debian 13 host'] },
@@ -41,7 +41,6 @@ export const PREPARATIONS = [
   { name: 'git and npm image', needs: ['container image'] },
   { name: 'emulated hosts', needs: ['container image'] },
   { name: 'real host', needs: ['test packages'], installs: ['mmdebstrap', 'e2fsprogs'] },
-  { name: 'packages for the real host', needs: ['previous release', 'packaged Node'] },
   { name: 'Windows client', needs: ['npm packages', 'build'] },
   { name: 'Ansible', needs: ['test packages'] },
   { name: 'benchmark packages', needs: ['test packages'], installs: ['iperf3', 'strace'] },

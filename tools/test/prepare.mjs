@@ -142,9 +142,6 @@ const STEPS = {
   'real host'() {
     if (process.arch === 'x64') make('test/real-host/disk.mjs');
   },
-  'packages for the real host'() {
-    make('test/real-host/released.mjs');
-  },
   async 'Windows client'() {
     const wine = isDebian() ? unpackWine(cache, say) : undefined;
     if (wine === undefined) return { unavailable: ['the tests of the Windows client (no Wine for this host)'] };

@@ -313,7 +313,7 @@ export const SUITES = [
       ['test/real-host/'],
       [...PACKAGES, ...INSTANCES, ...NETWORKS, ...daemon('stacks/apply/ stacks/ monitoring/health/ ingress/proxy/'), 'test/confinement/'],
     ),
-    needs: [...BUILT, 'types', 'real host', 'packaged Node', 'CRIU', 'packages for the real host'],
+    needs: [...BUILT, 'types', 'real host', 'packaged Node', 'CRIU', 'released packages'],
     cores: 'one',
   },
 
