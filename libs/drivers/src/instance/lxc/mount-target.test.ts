@@ -18,6 +18,7 @@ describe('targets of mounts', () => {
       loop: 'loop',
       'usr/lib/far': '../../../../etc',
       gone: '/no/where',
+      host: '/proc/self/root',
     };
     for (const [name, to] of Object.entries(links)) symlinkSync(to, join(root, name));
   });
@@ -33,6 +34,8 @@ describe('targets of mounts', () => {
     ['/up/opt', '/opt'],
     ['/lib/far/passwd', '/etc/passwd'],
     ['/gone', '/no/where'],
+    ['/proc/cpuinfo', '/proc/cpuinfo'],
+    ['/proc/self/../driver/x', '/proc/driver/x'],
   ])('%s is %s', async (target, expected) => {
     expect(await of(target)).toBe(expected);
   });
@@ -40,6 +43,25 @@ describe('targets of mounts', () => {
   test('the root directory and link loops are refused', async () => {
     await expect(of('/up')).rejects.toThrow('Path "/up" of device "d" leads to the root of the instance');
     await expect(of('/loop/x')).rejects.toThrow('too many levels of symbolic links');
+  });
+
+  test.each([
+    '/proc/self/root/tmp/x',
+    '/proc/1/cwd/x',
+    '//proc/./thread-self/root/x',
+    '/dev/fd/5/x',
+    '/dev/.lxc/proc/self/root/x',
+    '/host/tmp/x',
+  ])('%s is refused, because it leads to the host when LXC creates it', (target) =>
+    expect(of(target)).rejects.toThrow('leads to the files of a process'),
+  );
+
+  test('a link that only the final order brings into a path is refused', async () => {
+    const mounts = [
+      { device: 'inner', target: '/etc/run/x' },
+      { device: 'outer', target: '/usr/lib/far', source: join(root, 'var') },
+    ] as MountSpec[];
+    await expect(mountsAtStart(root, mounts)).rejects.toThrow('The path of device "inner" leads through a link in a different disk');
   });
 
   test('a link that an earlier mount covers is not followed', async () => {
