@@ -1,5 +1,5 @@
 import { invalid } from '@incus/base/fault.js';
-import { isUnsetTimestamp } from './time.js';
+import { boundedDate, isUnsetTimestamp } from './time.js';
 
 /** Fields of an expiry such as `1d 3H`, each at most once: seconds, minutes, hours, days, weeks, months, years. */
 const FIELD = /^(\d+)([SMHdwmy])$/;
@@ -11,6 +11,7 @@ export function expiryError(expression: string): string | undefined {
 
 /**
  * The moment something created at `from` expires. Months and years are calendar ones, in UTC; January 31st plus a month is March.
+ * It is in the year 9999 at the latest.
  *
  * @returns Undefined when the expression is empty: never.
  * @throws Fault `invalid`.
@@ -20,7 +21,7 @@ export function expiryAfter(from: Date, expression: string): Date | undefined {
   if (typeof fields === 'string') throw invalid(fields);
   if (fields === undefined) return undefined;
   const amount = (unit: string): number => fields.get(unit) ?? 0;
-  return new Date(
+  return boundedDate(
     Date.UTC(
       from.getUTCFullYear() + amount('y'),
       from.getUTCMonth() + amount('m'),

@@ -19,8 +19,19 @@ export const LOCKS_TO_WORKFLOWS = `
   UPDATE applied_sets SET node_id = NULL, operation = '' WHERE node_id IS NOT NULL OR operation <> '';
 `;
 
+/** A year beyond 9999 was stored with a plus sign. Clients in Go fail on a whole list that has one. */
+const FAR_DATES = `
+UPDATE images SET creation_date = '9999-12-31T23:59:59Z' WHERE creation_date GLOB '+*';
+UPDATE images SET creation_date = '0001-01-01T00:00:00Z' WHERE creation_date GLOB '-*';
+UPDATE images SET expiry_date = '9999-12-31T23:59:59Z' WHERE expiry_date GLOB '+*';
+UPDATE instances_snapshots SET expiry_date = '9999-12-31T23:59:59Z' WHERE expiry_date GLOB '+*';
+UPDATE storage_volumes_snapshots SET expiry_date = '9999-12-31T23:59:59Z' WHERE expiry_date GLOB '+*';
+UPDATE instances_backups SET expiry_date = '9999-12-31T23:59:59Z' WHERE expiry_date GLOB '+*';
+UPDATE storage_volumes_backups SET expiry_date = '9999-12-31T23:59:59Z' WHERE expiry_date GLOB '+*';
+`;
+
 /** Once it is applied, every member runs release 0.6.0. */
 export const migration: Migration = {
   version: 27,
-  sql: FORMER_DEFAULTS + LOCKS_TO_WORKFLOWS,
+  sql: FORMER_DEFAULTS + LOCKS_TO_WORKFLOWS + FAR_DATES,
 };

@@ -1,3 +1,4 @@
+import { boundedDate } from '@incus/api/values/time.js';
 import { ZERO_TIME } from '@incus/api/values/envelope.js';
 import { architectureOf } from '@incus/api/values/architecture.js';
 import type { Image } from '@incus/api/images/image.js';
@@ -43,4 +44,7 @@ function wireTime(stored: string | undefined): string {
 }
 
 /** Seconds since 1970 as a time on the wire, without the fraction that a whole second has not. */
-export const timeOfSeconds = (seconds: number): string => new Date(seconds * 1000).toISOString().replace(/[.]000Z$/, 'Z');
+export const timeOfSeconds = (seconds: number): string =>
+  boundedDate(seconds * 1000)
+    .toISOString()
+    .replace(/[.]000Z$/, 'Z');
