@@ -6,6 +6,7 @@ import { pipeline } from 'node:stream/promises';
 import { messageOf } from '@incus/base/fault.js';
 import type { DirectoryEntry, SftpClient } from '../sftp-client.js';
 import { type FileAttributes, isDirectory, isRegular, isSymlink } from '../sftp-packets.js';
+import { GitDirectories } from './git-directories.js';
 import { inParallel, type KnownEntries, permissionsOf, stampOf } from './tree-copy.js';
 
 /** Windows also has `\`, drives and streams, drops a final dot or space, and reserves names for devices. */
@@ -18,6 +19,7 @@ const UNSAFE_NAME = process.platform === 'win32' ? /[/\\:\0]|[. ]$|^$|^(con|prn|
 export class TreePull {
   /** One for each entry that was not copied. The others still are. */
   readonly failures: string[] = [];
+  private readonly git = new GitDirectories();
 
   constructor(
     private readonly sftp: SftpClient,
@@ -29,8 +31,9 @@ export class TreePull {
   copy(path: string, directory: string): Promise<void> {
     return this.attempt(path, async () => {
       const attributes = await this.sftp.stat(path);
-      if (isDirectory(attributes)) await this.content(path, directory, 0);
-      else await this.entry(posix.dirname(path), directory, 0, { name: posix.basename(path), attributes });
+      if (isDirectory(attributes)) return this.content(path, directory, 0);
+      this.git.enter(directory);
+      await this.entry(posix.dirname(path), directory, 0, { name: posix.basename(path), attributes });
     });
   }
 
@@ -41,6 +44,7 @@ export class TreePull {
 
   /** @param depth Of the directory below the target. */
   private async content(path: string, directory: string, depth: number): Promise<void> {
+    this.git.enter(directory);
     const entries = await this.sftp.readDir(path);
     const copy = (entry: DirectoryEntry): Promise<void> =>
       this.attempt(`${path}/${entry.name}`, () => this.entry(path, directory, depth, entry));
@@ -65,6 +69,7 @@ export class TreePull {
   private async file(path: string, local: string, attributes: FileAttributes): Promise<void> {
     if (!isRegular(attributes)) return this.warn(`Left out ${JSON.stringify(path)}: it is not a file, a directory or a link`);
     if (await this.isAsSent(path, attributes)) return;
+    if (!this.git.allows(local, 'file')) return this.warn(leftOutForGit(path));
     await replace(local, async (fresh) => {
       await pipeline(this.sftp.createReadStream(path), createWriteStream(fresh, { flags: 'wx', mode: 0o600 }));
       await chmod(fresh, permissionsOf(attributes.mode ?? 0));
@@ -85,6 +90,7 @@ export class TreePull {
   private async link(path: string, local: string, depth: number): Promise<void> {
     const target = await this.sftp.readLink(path);
     if (this.known.sent.get(path)?.stamp === target) return;
+    if (!this.git.allows(local, 'link')) return this.warn(leftOutForGit(path));
     if (!staysInside(target, depth)) return this.warn(`Left out ${JSON.stringify(path)}: it is a link that leads out of the directory`);
     await replace(local, (fresh) => symlink(target, fresh));
   }
@@ -97,6 +103,8 @@ export class TreePull {
     }
   }
 }
+
+const leftOutForGit = (path: string): string => `Left out ${JSON.stringify(path)}: it could make git run a program on this computer`;
 
 /** A later run, or any other program of the client, would follow the link. `..` after a name may follow a different link first. */
 function staysInside(target: string, depth: number): boolean {
