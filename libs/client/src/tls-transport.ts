@@ -1,11 +1,12 @@
 import type { IncomingMessage } from 'node:http';
 import { Agent, request as httpsRequest } from 'node:https';
 import type { AgentOptions, RequestOptions } from 'node:https';
-import { createHash, X509Certificate } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
 import type { SecureVersion, TLSSocket } from 'node:tls';
 import { messageOf } from '@incus/base/fault.js';
 import { withoutBrackets } from '@incus/base/host-port.js';
 import { ConnectError } from './api-error.js';
+import { type CertificateRules, fingerprintOf, judgeCertificate, UNKNOWN_AUTHORITY as UNKNOWN } from './certificate-verdict.js';
 import { exchange, exchangeUpgrade } from './http-exchange.js';
 import type { Starter } from './http-exchange.js';
 import { apiTokenOf } from './token-text.js';
@@ -13,7 +14,7 @@ import type { Transport, TransportRequest, Upgraded } from './transport.js';
 import { systemAuthorities } from './web/authorities.js';
 
 export interface TlsOptions {
-  /** PEM. When given, the server must present exactly this certificate; names and dates do not matter then. */
+  /** PEM. When given, the server must present exactly this certificate, and it must not have expired. Its names do not matter. */
   readonly serverCertificate?: string | undefined;
   /** The SHA-256 of that certificate, in hex. */
   readonly serverFingerprint?: string | undefined;
@@ -21,7 +22,7 @@ export interface TlsOptions {
   readonly token?: string | undefined;
   readonly clientCertificate?: string | undefined;
   readonly clientKey?: string | undefined;
-  /** PEM of the authority in PKI mode: it must have signed the server's certificate. */
+  /** PEM of a CA. A server may show a certificate that it has issued for the host of the URL, or for the name of `serverCertificate`. */
   readonly authority?: string | undefined;
   readonly env?: Readonly<Record<string, string | undefined>>;
 }
@@ -42,13 +43,12 @@ export function tlsFailureText(url: string, host: string, port: number, error: N
 }
 
 /** In the words of stock clients. */
-export const UNKNOWN_AUTHORITY = 'tls: failed to verify certificate: x509: certificate signed by unknown authority';
+const unverified = (problem: string): string => `tls: failed to verify certificate: x509: ${problem}`;
+export const UNKNOWN_AUTHORITY = unverified(UNKNOWN);
 
 const TOKEN_WITHHELD = "The token was not sent. Give the server's current certificate or fingerprint, or use a token that pins it";
 
 export { systemAuthorities };
-
-const fingerprintOf = ({ raw }: X509Certificate): string => createHash('sha256').update(raw).digest('hex');
 
 function parsed(pem: string): X509Certificate {
   try {
@@ -70,6 +70,12 @@ function pinOf({ serverCertificate, serverFingerprint }: TlsOptions): string | u
   return own;
 }
 
+/** As in stock clients, a renewed certificate may have the first DNS name of the stored one instead of the host. */
+function storedNameOf(pem: string | undefined): string[] {
+  const name = pem === undefined ? undefined : /(?:^|, )DNS:([\w.-]+)(?:,|$)/.exec(parsed(pem).subjectAltName ?? '')?.[1];
+  return name === undefined ? [] : [name];
+}
+
 /** HTTPS with a client certificate or an API token, to a server known by its certificate, by an authority, or to the machine. */
 export class TlsTransport implements Transport {
   readonly baseUrl: string;
@@ -77,38 +83,39 @@ export class TlsTransport implements Transport {
   readonly serverCertificate: string;
   private readonly agent: Agent;
   private readonly tls: AgentOptions & { host: string; port: number };
-  /** A fingerprint. */
-  private readonly pinned: string | undefined;
   private readonly secret: string | undefined;
-  /** In PKI mode its word counts as much as the pinned certificate. */
-  private readonly authority: X509Certificate | undefined;
+  /** Undefined: the system's CAs decide. */
+  private readonly rules: CertificateRules | undefined;
 
   constructor(url: string, options: TlsOptions) {
     this.baseUrl = url.replace(/\/$/, '');
     this.serverCertificate = options.serverCertificate ?? '';
     const token = options.token === undefined ? undefined : apiTokenOf(options.token);
     this.secret = token?.secret;
-    this.pinned = pinOf(options) ?? token?.fingerprint;
-    this.authority = options.authority === undefined ? undefined : new X509Certificate(options.authority);
     const env = options.env ?? process.env;
     const { hostname, port } = new URL(this.baseUrl);
+    const host = withoutBrackets(hostname);
+    const pin = pinOf(options) ?? token?.fingerprint;
+    const authority = options.authority === undefined ? undefined : new X509Certificate(options.authority);
+    const hosts = authority && [host, ...storedNameOf(options.serverCertificate)];
+    this.rules = pin === undefined && authority === undefined ? undefined : { purpose: 'server', pin, authority, hosts };
     this.tls = {
-      host: withoutBrackets(hostname),
+      host,
       port: port === '' ? 443 : Number(port),
       cert: options.clientCertificate,
       key: options.clientKey,
       minVersion: (env['INCUS_INSECURE_TLS'] ? 'TLSv1.2' : 'TLSv1.3') satisfies SecureVersion,
       ALPNProtocols: ['http/1.1'],
-      ...this.trust(options, env),
+      ...this.trust(env),
     };
-    // A resumed session shows no certificate, and a token goes only to a server that has shown one.
-    this.agent = new Agent({ ...this.tls, keepAlive: true, ...(token && { maxCachedSessions: 0 }) });
+    // A resumed session shows no certificate. It may even be one with a server that we have refused.
+    this.agent = new Agent({ ...this.tls, keepAlive: true, ...((token ?? this.rules) && { maxCachedSessions: 0 }) });
   }
 
-  private trust(options: TlsOptions, env: Readonly<Record<string, string | undefined>>): AgentOptions {
+  private trust(env: Readonly<Record<string, string | undefined>>): AgentOptions {
     // Checked by ourselves. The authority must not be given to OpenSSL: it would send it along with our certificate, and
     // the server takes the last certificate it gets for ours. Without `ca`, Node would parse all the CAs that it ships.
-    if (this.pinned !== undefined || options.authority !== undefined) return { rejectUnauthorized: false, ca: [] };
+    if (this.rules !== undefined) return { rejectUnauthorized: false, ca: [] };
     // NODE_TLS_REJECT_UNAUTHORIZED must not give a token away.
     return { ca: systemAuthorities(env), ...(this.secret !== undefined && { rejectUnauthorized: true }) };
   }
@@ -149,41 +156,23 @@ export class TlsTransport implements Transport {
   private start(): Starter {
     return (options) => {
       const call = httpsRequest(options as RequestOptions);
-      if (this.pinned === undefined && this.authority === undefined) return call;
+      const { rules } = this;
+      if (rules === undefined) return call;
       call.on('socket', (socket) => {
         // A connection that is used again has been checked before.
         if (call.reusedSocket) return;
         const tls = socket as TLSSocket;
         tls.once('secureConnect', () => {
-          if (!this.accepts(tls)) call.destroy(new Error(UNKNOWN_AUTHORITY));
+          const problem = problemOf(tls, rules);
+          if (problem !== undefined) call.destroy(new Error(unverified(problem)));
         });
       });
       return call;
     };
   }
-
-  private accepts(tls: TLSSocket): boolean {
-    // A resumed session is one this agent had with the right server; its certificate is not sent again.
-    if (tls.isSessionReused()) return true;
-    const shown = tls.getPeerX509Certificate();
-    if (shown === undefined) return false;
-    if (this.pinned === fingerprintOf(shown)) return true;
-    return this.authority !== undefined && isIssuedBy(shown, this.authority, new Date());
-  }
 }
 
-/** Longest chain between a server's certificate and the authority. */
-const CHAIN_MAX = 5;
-
-/** True when the certificate is valid now and leads to the authority, by way of the certificates sent with it. */
-function isIssuedBy(certificate: X509Certificate, authority: X509Certificate, now: Date): boolean {
-  let current: X509Certificate | undefined = certificate;
-  for (let depth = 0; current !== undefined && depth < CHAIN_MAX; depth++) {
-    if (now < new Date(current.validFrom) || now > new Date(current.validTo)) return false;
-    if (current.checkIssued(authority)) return current.verify(authority.publicKey);
-    const issuer: X509Certificate | undefined = current.issuerCertificate;
-    if (issuer === undefined || !current.verify(issuer.publicKey)) return false;
-    current = issuer;
-  }
-  return false;
+function problemOf(tls: TLSSocket, rules: CertificateRules): string | undefined {
+  const shown = tls.getPeerX509Certificate();
+  return shown === undefined ? UNKNOWN : judgeCertificate(shown, rules)(Date.now());
 }

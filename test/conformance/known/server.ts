@@ -5,6 +5,12 @@ const LOGGING = 'Whether a daemon logs a line during the exchange depends on tim
 /** The server itself, who may call it, certificates and events. */
 export const SERVER: readonly KnownDifference[] = [
   {
+    exchange: 'certificates: *',
+    at: '*expiresAt',
+    stock: 'absent',
+    reason: 'A trust token expires after a day by default. In Incus it works for ever.',
+  },
+  {
     exchange: 'server: GET /1.0/warnings*',
     at: 'body.metadata*',
     reason: 'Each server warns about its own missing features. Incus has no VMs on a host without KVM.',

@@ -70,7 +70,7 @@ export async function createApplication(base: Base): Promise<Application> {
   const peers = new Peers(store, thisMember, router, failureDetector);
   const file = new ClockRecordFile(join(settings.paths.databases, 'clock.json'));
   const trustedClock = new TrustedClock({ file, others: clocksOf(peers), log });
-  const trust = new ReplicatedTrust(store, log, authority, () => trustedClock.agreedMs());
+  const trust = new ReplicatedTrust(store, log, authority, () => trustedClock.latestMs());
   const config: ServerConfig = () => http.nest.get(ServerConfigService).values();
   const browsers = new BrowserLogins(store, trust, () => trustedClock.latestMs(), new LoginRenewals(store, trust, log));
   const logins = new Logins(store, trust, browsers, log, trustedClock);

@@ -127,6 +127,7 @@ import { VOLUME_RECORDS } from '../storage/custom-volumes/volume-handlers.js';
 import { InstanceLinks } from '../storage/instance-volumes/instance-links.js';
 import { changeParticipants } from './change-participants.js';
 import { Participants } from '../core/changes/participants.js';
+import { TrustStore } from '../core/access/trust.js';
 import { type TrustedClock, TrustedClockOf } from '../core/member/trusted-clock.js';
 import { Notifier } from '../monitoring/notifications/notifier.js';
 import { FloatingLeases } from '../protection/floating/floating-leases.js';
@@ -207,6 +208,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     { start: () => registerUpgrades(nest) },
     { start: () => nest.get(OwnRequests).serve(handlers.request) },
     { stop: () => nest.get<TrustedClock>(TrustedClockOf.token).stop() },
+    { stop: () => nest.get<TrustStore>(TrustStore.token).reviews.stop() },
     nest.get<AuditTrail>(AuditorOf.token),
     nest.get(EndRecorder),
     { stop: () => nest.get(DaemonMetrics).close() },

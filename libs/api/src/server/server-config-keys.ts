@@ -200,7 +200,7 @@ const KEYS = {
   'core.proxy_http': global({ sensitive: true, check: oneLine }),
   'core.proxy_https': global({ sensitive: true, check: oneLine }),
   'core.proxy_ignore_hosts': global({ check: oneLine }),
-  'core.remote_token_expiry': global({ check: optional(duration) }),
+  'core.remote_token_expiry': global({ default: '1d', check: optional(duration) }),
   'core.shutdown_action': global({ default: 'shutdown', check: optional(oneOf('shutdown', 'evacuate')) }),
   'core.shutdown_timeout': global({ type: 'int', default: '5' }),
   'core.storage_buckets_address': listener(),

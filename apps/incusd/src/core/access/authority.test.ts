@@ -1,86 +1,13 @@
-import { webcrypto, createHash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
-import { Agent } from 'node:https';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import 'reflect-metadata';
-import * as x509 from '@peculiar/x509';
 import type { Certificate } from '@incus/api/access/certificate.js';
+import type { HealthReport } from '@incus/api/cluster/health.js';
 import type { Server } from '@incus/api/server/server.js';
 import { listRetiredCertificates } from '@incus/db/repositories/access/certificates.repository.js';
 import { DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
-
-const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
-const DAY_MS = 24 * 3600 * 1000;
-
-const newKeys = () => webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify']) as Promise<webcrypto.CryptoKeyPair>;
-
-interface Issued {
-  readonly client: TlsClient;
-  readonly serialNumber: string;
-}
-
-/** An authority as in somebody's own PKI. */
-class TestAuthority {
-  private serial = 1;
-
-  private constructor(
-    readonly certificate: x509.X509Certificate,
-    private readonly keys: webcrypto.CryptoKeyPair,
-  ) {}
-
-  static async make(): Promise<TestAuthority> {
-    x509.cryptoProvider.set(webcrypto as never);
-    const keys = await newKeys();
-    const certificate = await x509.X509CertificateGenerator.createSelfSigned({
-      serialNumber: '01',
-      name: 'CN=authority',
-      notBefore: new Date(Date.now() - DAY_MS),
-      notAfter: new Date(Date.now() + DAY_MS),
-      signingAlgorithm: ALGORITHM,
-      keys: keys as never,
-      extensions: [new x509.BasicConstraintsExtension(true, undefined, true)],
-    });
-    return new TestAuthority(certificate, keys);
-  }
-
-  async issue(
-    name: string,
-    options: { readonly usage?: string; readonly endsMs?: number; readonly keys?: webcrypto.CryptoKeyPair } = {},
-  ): Promise<Issued> {
-    const keys = options.keys ?? (await newKeys());
-    const serialNumber = `0${++this.serial}`;
-    const certificate = await x509.X509CertificateGenerator.create({
-      serialNumber,
-      subject: `CN=${name}`,
-      issuer: this.certificate.subject,
-      notBefore: new Date(Date.now() - DAY_MS),
-      notAfter: new Date(options.endsMs ?? Date.now() + DAY_MS),
-      signingAlgorithm: ALGORITHM,
-      publicKey: keys.publicKey as never,
-      signingKey: this.keys.privateKey as never,
-      extensions: [new x509.ExtendedKeyUsageExtension([options.usage ?? x509.ExtendedKeyUsage.clientAuth])],
-    });
-    const pem = certificate.toString('pem');
-    const key = Buffer.from(await webcrypto.subtle.exportKey('pkcs8', keys.privateKey)).toString('base64');
-    const keyPem = `-----BEGIN PRIVATE KEY-----\n${key}\n-----END PRIVATE KEY-----\n`;
-    const fingerprint = createHash('sha256').update(Buffer.from(certificate.rawData)).digest('hex');
-    const agent = new Agent({ keepAlive: false, cert: pem, key: keyPem, rejectUnauthorized: false });
-    return { client: { certificate: { certificate: pem, key: keyPem, fingerprint }, agent }, serialNumber };
-  }
-
-  async revoke(serials: readonly string[]): Promise<string> {
-    const list = await x509.X509CrlGenerator.create({
-      issuer: this.certificate.subject,
-      thisUpdate: new Date(),
-      nextUpdate: new Date(Date.now() + DAY_MS),
-      signingAlgorithm: ALGORITHM,
-      signingKey: this.keys.privateKey as never,
-      entries: serials.map((serialNumber) => ({ serialNumber })),
-    });
-    return list.toString('pem');
-  }
-}
+import { signedBy } from '../../../../../test/fixtures/key-token.js';
+import { type Issued, newKeys, SERVER_USAGE, TestAuthority } from '../../../../../test/fixtures/test-authority.js';
 
 let slice: DaemonSlice;
 let authority: TestAuthority;
@@ -147,7 +74,9 @@ test('a restricted certificate that is renewed, replaced or removed gets no acce
   const issued = async (): Promise<TlsClient> => (await authority.issue('team')).client;
   const [first, second, third] = [await issued(), await issued(), await issued()];
   await add(first, { restricted: true });
-  expect((await slice.askTls(first, 'PATCH', entryOf(first), { certificate: second.certificate.certificate })).status).toBe(200);
+  expect(
+    (await slice.askTls(second, 'PATCH', entryOf(first), { certificate: second.certificate.certificate }, await signedBy(first))).status,
+  ).toBe(200);
   await slice.ok('PATCH', entryOf(second), { certificate: third.certificate.certificate });
   expect((await slice.askTls(third, 'GET', '/1.0/x-auth/groups')).error).toBe('Certificate is restricted');
   await slice.ok('DELETE', entryOf(third));
@@ -195,7 +124,7 @@ test('the trusted CA gives no access to a metrics certificate, nor to a second c
 });
 
 test('revoked, expired and other purposes do not get in, trusted or not', async () => {
-  const server = await authority.issue('server', { usage: x509.ExtendedKeyUsage.serverAuth });
+  const server = await authority.issue('server', { usage: SERVER_USAGE });
   const late = await authority.issue('late', { endsMs: Date.now() - 1000 });
   await trust(true);
   for (const { client } of [revoked, server, late]) {
@@ -204,4 +133,35 @@ test('revoked, expired and other purposes do not get in, trusted or not', async 
     expect(await redeem(client)).toBe(client === late.client ? 400 : 403);
   }
   await trust(false);
+});
+
+test('a restricted client cannot renew its entry to the certificate of an administrator, but to one of its own key', async () => {
+  await trust(true);
+  const keys = await newKeys();
+  const { client: admin } = await authority.issue('admin');
+  const { client: guest } = await authority.issue('guest', { keys });
+  const { client: renewed } = await authority.issue('guest', { keys });
+  await add(guest, { restricted: true });
+  const renew = async ({ certificate }: TlsClient): Promise<number> =>
+    (await slice.askTls(guest, 'PATCH', entryOf(guest), { certificate: certificate.certificate })).status;
+  expect(await renew(admin)).toBe(403);
+  expect((await slice.askTls(admin, 'GET', '/1.0/x-auth/groups')).status).toBe(200);
+  expect(await renew(renewed)).toBe(200);
+  await trust(false);
+});
+
+test('a new revocation list takes effect without a restart, and an expired one lets no certificate in', async () => {
+  const { client, serialNumber } = await authority.issue('listed');
+  await add(client, {});
+  const errorWith = async (list: string): Promise<string> => {
+    writeFileSync(join(slice.dir, 'ca.crl'), list);
+    await slice.trust.reviews.now();
+    return (await slice.askTls(client, 'GET', '/1.0/projects')).error;
+  };
+  expect(await errorWith(await authority.revoke([], Date.now() - 1000))).toContain('the revocation list has expired on');
+  const { findings } = await slice.ok<HealthReport>('GET', '/1.0/x-health');
+  expect(findings).toContainEqual(expect.objectContaining({ severity: 'critical', message: expect.stringContaining('revocation list') }));
+  expect(await errorWith(await authority.revoke([]))).toBe('');
+  expect(await errorWith(await authority.revoke([serialNumber]))).toBe('not authorized: the certificate has been revoked');
+  expect(await errorWith('damaged')).toBe('not authorized: the certificate has been revoked');
 });

@@ -39,7 +39,8 @@ export type Identity =
   | { readonly kind: 'admin'; readonly name: string; readonly projects?: undefined; readonly roles?: undefined }
   /** Another member of the cluster, on somebody's behalf; the limits are those of whom it asks for. */
   | ({ readonly kind: 'member'; readonly fingerprint: string } & Limits)
-  | { readonly kind: 'anonymous' };
+  /** `problem`: why the certificate of a known client is refused. */
+  | { readonly kind: 'anonymous'; readonly problem?: string | undefined };
 
 /** Who asks, for which project, and for how long they will listen. First argument of every service method. */
 export interface Caller {
@@ -84,7 +85,9 @@ export function limitsOf({ identity }: Caller): Limits {
 
 /** Anyone we know, restricted or not. */
 export function requireTrusted(caller: Caller): void {
-  if (!isTrusted(caller)) throw new Fault('forbidden', 'not authorized');
+  const { identity } = caller;
+  if (identity.kind !== 'anonymous') return;
+  throw new Fault('forbidden', identity.problem === undefined ? 'not authorized' : `not authorized: the ${identity.problem}`);
 }
 
 export const DEFAULT_PROJECT = 'default';

@@ -1,7 +1,7 @@
 import { Fault } from '@incus/base/fault.js';
 import type { ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
 import { authorizerOf } from './authorizer.js';
-import { type Caller, DEFAULT_PROJECT, isTrusted } from './caller.js';
+import { type Caller, DEFAULT_PROJECT, requireTrusted } from './caller.js';
 import { type Authorizer, UNLIMITED } from './engines.js';
 import { type ObjectRef, projectObject, SERVER } from './entitlements.js';
 import { type Need, needOf } from './needs.js';
@@ -28,7 +28,7 @@ export type EffectiveProject = (project: string, feature: ProjectFeature) => str
  * @throws Fault `forbidden`
  */
 export function authorize(caller: Caller, asked: Asked, effectiveProject: EffectiveProject): void {
-  if (!isTrusted(caller) && (!asked.anonymous || asked.claimsTrust)) throw new Fault('forbidden', 'not authorized');
+  if (!asked.anonymous || asked.claimsTrust) requireTrusted(caller);
   const path = segmentsOf(asked.path);
   // Strangers come with an invitation, members as what they are.
   const isBetweenMembers = path?.[1] === 'cluster' && (asked.anonymous || caller.identity.kind === 'member');

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { X509Certificate } from 'node:crypto';
 import { TLSSocket } from 'node:tls';
+import type { Revocations } from '@incus/client/certificate-verdict.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { certificateRights, getCertificate } from '@incus/db/repositories/access/certificates.repository.js';
 import { listJoinTokens } from '@incus/db/repositories/cluster/join-tokens.repository.js';
@@ -10,9 +10,11 @@ import { effectiveProject, type ProjectFeature } from '@incus/db/repositories/pr
 import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../clock.js';
 import type { Log } from '../log.js';
+import { aligned, Loop } from '../loop.js';
 import type { Authority } from './authority.js';
 import type { Caller, Limits } from './caller.js';
 import { ClientRoutes } from './client-routes.js';
+import { ClientVerdicts } from './client-verdicts.js';
 import { GroupRights } from './group-rights.js';
 import { limitedKeys, publicKeyOf } from './limited-keys.js';
 import { OpenFgaRights } from './openfga/openfga-rights.js';
@@ -20,6 +22,9 @@ import { peerCertificate } from './peer-certificate.js';
 import { ScriptletRights } from './scriptlet/scriptlet-rights.js';
 import { TlsConnections } from './tls-connections.js';
 import { losesRights, type Rights, type TrustStore } from './trust.js';
+
+/** How long a connection can outlast its certificate, and a revocation list its file. */
+const REVIEW_MS = 10_000;
 
 /** Tables whose change may change somebody's rights. */
 const TABLES: ReadonlySet<string> = new Set([
@@ -31,6 +36,9 @@ const TABLES: ReadonlySet<string> = new Set([
   'nodes_identities',
   'nodes_tokens',
 ]);
+
+/** Members are known by their keys alone: a wrong clock or an old certificate must not cost the cluster its quorum. */
+const isOfServer = (rights: Rights | undefined): boolean => rights?.isMember === true || rights?.isApplicant === true;
 
 /**
  * Trusted certificates from the store, kept in memory and followed through the change feed: no query per request.
@@ -46,8 +54,11 @@ export class ReplicatedTrust implements TrustStore {
   private readonly connections = new TlsConnections();
   /** `core.trust_ca_certificates`: whoever the authority vouches for gets in without being known. */
   private trustsAuthority = false;
-  /** The clients that got in that way: their public keys by fingerprint. */
-  private readonly strangers = new Map<string, string>();
+  /** The clients that got in that way, by fingerprint. */
+  private readonly strangers = new Map<string, { readonly key: string; readonly der: Buffer }>();
+  private readonly verdicts: ClientVerdicts;
+  /** Ends the connections of certificates that have expired or were revoked. It rests while no client is connected. */
+  readonly reviews: Loop;
   /** Read on first use. */
   private limited: ReadonlySet<string> | undefined;
 
@@ -56,8 +67,14 @@ export class ReplicatedTrust implements TrustStore {
     private readonly store: Store,
     log: Log,
     private readonly authority?: Authority,
-    private readonly nowMs: () => number = clock.nowMs,
+    nowMs: () => number = clock.nowMs,
   ) {
+    this.verdicts = new ClientVerdicts(authority, nowMs);
+    this.reviews = new Loop(
+      () => this.review(),
+      (err) => log.error({ err }, 'could not read ca.crl; the former revocation list stays in effect'),
+    );
+    if (authority !== undefined) this.reviews.every(aligned(REVIEW_MS));
     this.groups = new GroupRights(store);
     this.openFga = new OpenFgaRights(store);
     this.scriptlet = new ScriptletRights(store, log);
@@ -74,15 +91,37 @@ export class ReplicatedTrust implements TrustStore {
 
   admit(fingerprint: string, request: IncomingMessage, response: ServerResponse | undefined): Rights | undefined {
     const rights = this.rightsOf(fingerprint, request);
-    if (rights !== undefined) this.connections.use(fingerprint, request, response);
+    if (rights !== undefined) this.use(fingerprint, rights, request, response);
     return rights;
   }
 
   admitKey(fingerprint: string, request: IncomingMessage, response: ServerResponse | undefined): Rights | undefined {
-    const rights = this.vouchedFor(fingerprint, this.rights.get(fingerprint));
-    if (rights === undefined || rights.isMember === true || rights.isApplicant === true) return undefined;
-    this.connections.use(fingerprint, request, response);
+    const rights = this.rights.get(fingerprint);
+    if (rights === undefined || isOfServer(rights) || this.problemOf(fingerprint) !== undefined) return undefined;
+    this.use(fingerprint, rights, request, response);
     return rights;
+  }
+
+  private use(fingerprint: string, rights: Rights, request: IncomingMessage, response: ServerResponse | undefined): void {
+    this.connections.use(fingerprint, request, response);
+    if (!isOfServer(rights)) this.reviews.every(aligned(REVIEW_MS));
+  }
+
+  private async review(): Promise<void> {
+    await this.verdicts.followRevocations();
+    const clients = this.connections.holders().filter((fingerprint) => !isOfServer(this.rights.get(fingerprint)));
+    for (const fingerprint of clients) if (this.problemOf(fingerprint) !== undefined) this.connections.drop(fingerprint);
+    if (clients.length === 0 && this.authority === undefined) this.reviews.cancel();
+  }
+
+  problemOf(fingerprint: string): string | undefined {
+    const stranger = this.strangers.get(fingerprint);
+    const rights = this.rights.get(fingerprint) ?? this.measurers.get(fingerprint);
+    if (stranger === undefined && (rights === undefined || isOfServer(rights))) return undefined;
+    return this.verdicts.problemOf(
+      fingerprint,
+      () => stranger?.der ?? this.store.readNow((view) => getCertificate(view, fingerprint)).certificate,
+    );
   }
 
   limitsOf({ identity, requestor }: Caller, request: IncomingMessage): (() => Limits | undefined) | undefined {
@@ -93,6 +132,7 @@ export class ReplicatedTrust implements TrustStore {
     if (this.rights.get(name)?.isApplicant === true) return undefined;
     const isKnown = this.rights.has(name);
     return () => {
+      if (this.problemOf(name) !== undefined) return undefined;
       const rights = this.rights.get(name);
       if (rights === undefined) return !isKnown && this.trustsAuthority ? {} : undefined;
       const { projects } = rights;
@@ -108,19 +148,22 @@ export class ReplicatedTrust implements TrustStore {
     return this.authority !== undefined;
   }
 
-  canBeTrusted(fingerprint: string, der: Buffer): boolean {
-    return this.authority?.vouchesFor(fingerprint, der, this.nowMs()) ?? true;
+  get revocations(): Revocations | undefined {
+    return this.authority?.revocations;
+  }
+
+  problemOfShown(fingerprint: string, der: Buffer): string | undefined {
+    return this.verdicts.problemOf(fingerprint, () => der);
   }
 
   private rightsOf(fingerprint: string, { socket }: IncomingMessage): Rights | undefined {
     const known = this.rights.get(fingerprint);
-    if (this.authority === undefined || known?.isMember === true || known?.isApplicant === true) return known;
-    const der = socket instanceof TLSSocket ? peerCertificate(socket) : undefined;
-    if (der === undefined || !this.canBeTrusted(fingerprint, der)) return undefined;
-    if (known !== undefined || !this.trustsAuthority) return known;
-    const key = this.strangers.get(fingerprint) ?? publicKeyOf(der);
+    if (known !== undefined) return this.problemOf(fingerprint) === undefined ? known : undefined;
+    const der = this.hasAuthority && this.trustsAuthority && socket instanceof TLSSocket ? peerCertificate(socket) : undefined;
+    if (der === undefined || this.problemOfShown(fingerprint, der) !== undefined) return undefined;
+    const key = this.strangers.get(fingerprint)?.key ?? publicKeyOf(der);
     if (this.isLimited(key)) return undefined;
-    this.strangers.set(fingerprint, key);
+    this.strangers.set(fingerprint, { key, der });
     return { projects: undefined };
   }
 
@@ -134,14 +177,7 @@ export class ReplicatedTrust implements TrustStore {
   }
 
   measuring(fingerprint: string): Rights | undefined {
-    return this.vouchedFor(fingerprint, this.measurers.get(fingerprint));
-  }
-
-  private vouchedFor(fingerprint: string, rights: Rights | undefined): Rights | undefined {
-    if (rights === undefined || this.authority === undefined) return rights;
-    // The one it showed is the one that was stored: fingerprints say so.
-    const { certificate } = this.store.readNow((view) => getCertificate(view, fingerprint));
-    return this.canBeTrusted(fingerprint, new X509Certificate(certificate).raw) ? rights : undefined;
+    return this.problemOf(fingerprint) === undefined ? this.measurers.get(fingerprint) : undefined;
   }
 
   private reload(): void {
@@ -149,7 +185,7 @@ export class ReplicatedTrust implements TrustStore {
     this.rights = this.load();
     this.measurers = this.loadMeasurers();
     this.limited = undefined;
-    for (const [fingerprint, key] of this.strangers) {
+    for (const [fingerprint, { key }] of this.strangers) {
       if (this.trustsAuthority && !this.isLimited(key)) continue;
       this.strangers.delete(fingerprint);
       if (losesRights({ projects: undefined }, this.rights.get(fingerprint))) this.connections.drop(fingerprint);

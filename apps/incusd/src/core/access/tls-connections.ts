@@ -31,6 +31,10 @@ export class TlsConnections {
     return this.connections.has(fingerprint);
   }
 
+  holders(): string[] {
+    return [...this.connections.keys()];
+  }
+
   /** Ends every connection of a certificate. A client that gives up its own rights still gets the answer to that. */
   drop(fingerprint: string): void {
     for (const [socket, connection] of this.connections.get(fingerprint) ?? []) end(socket, connection);

@@ -1,5 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Revocations } from '@incus/client/certificate-verdict.js';
 import type { ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
+import type { Loop } from '../loop.js';
 import { port } from '../port.js';
 import type { Caller, Limits } from './caller.js';
 import type { ClientRoutes } from './client-routes.js';
@@ -23,6 +25,7 @@ export interface TrustStore {
   readonly openFga: OpenFgaRights;
   readonly scriptlet: ScriptletRights;
   readonly routes: ClientRoutes;
+  readonly reviews: Pick<Loop, 'now' | 'stop'>;
   /**
    * The connection lasts only as long as the rights found here.
    * @param fingerprint Lower-case hex SHA-256 of the certificate in DER.
@@ -43,8 +46,12 @@ export interface TrustStore {
   measuring(fingerprint: string): Rights | undefined;
   /** The server has a CA (`server.ca`). */
   readonly hasAuthority: boolean;
-  /** Whether a certificate could be of use once somebody trusts it: where there is an authority, only its own. */
-  canBeTrusted(fingerprint: string, der: Buffer): boolean;
+  /** Of that CA (`ca.crl`). */
+  readonly revocations: Revocations | undefined;
+  /** Why a client that we know is refused now, such as an expired certificate. Undefined also for an unknown one. */
+  problemOf(fingerprint: string): string | undefined;
+  /** Why a certificate would be refused now, even if it were in the trust store. */
+  problemOfShown(fingerprint: string, der: Buffer): string | undefined;
   /** @throws Fault `not-found` when the project does not exist. */
   effectiveProject(project: string, feature: ProjectFeature): string;
 }

@@ -86,7 +86,7 @@ function identityOf(request: IncomingMessage, response: ServerResponse | undefin
   const rights = fingerprint === '' ? undefined : trust.admit(fingerprint, request, response);
   if (rights?.isMember === true) return onBehalf(fingerprint, request, trust);
   const certified = (holder: string, found: Rights | undefined): Identity => {
-    if (found === undefined) return { kind: 'anonymous' };
+    if (found === undefined) return { kind: 'anonymous', problem: trust.problemOf(holder) };
     const person = trust.routes.personOf(holder);
     if (person !== undefined)
       return isApi(request)

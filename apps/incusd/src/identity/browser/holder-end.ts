@@ -4,9 +4,9 @@ import { getCertificate } from '@incus/db/repositories/access/certificates.repos
 import type { View } from '@incus/db/store/store.js';
 import type { TrustStore } from '../../core/access/trust.js';
 
-/** The moment in milliseconds after which a holder has no login: the end of its certificate. 0 if the CA has revoked that. */
+/** The moment in milliseconds after which a holder has no login: the end of its certificate. 0 if that is refused. */
 export function endOfHolder(view: View, trust: TrustStore, { kind, holder }: Holder): number {
   if (kind !== 'tls') return Number.POSITIVE_INFINITY;
-  const { raw, validTo } = new X509Certificate(getCertificate(view, holder).certificate);
-  return trust.canBeTrusted(holder, raw) ? Date.parse(validTo) : 0;
+  const { validTo } = new X509Certificate(getCertificate(view, holder).certificate);
+  return trust.problemOf(holder) === undefined ? Date.parse(validTo) : 0;
 }

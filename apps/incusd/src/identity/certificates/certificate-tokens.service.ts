@@ -7,6 +7,7 @@ import {
   deleteCertificateToken,
   findCertificateToken,
   insertCertificateToken,
+  limitCertificateTokens,
   listCertificateTokens,
 } from '@incus/db/repositories/access/certificates.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
@@ -25,6 +26,7 @@ import { type TrustedClock, TrustedClockOf } from '../../core/member/trusted-clo
 
 /** How often expired tokens are cleared away. They are refused from the moment they expire. */
 const SWEEP_MS = 60_000;
+const DAY_MS = 86_400_000;
 
 /** For a token that belongs to somebody. */
 export interface TokenTerms {
@@ -74,9 +76,7 @@ export class CertificateTokens {
       throw invalid("Can't issue token when server isn't listening on network");
     const secret = newSecret();
     const now = new Date(this.trustedClock.latestMs());
-    const usualEndMs = expiryAfter(now, this.serverConfig.values().text('core.remote_token_expiry'))?.getTime() ?? Infinity;
-    const endMs = Math.min(usualEndMs, now.getTime() + (terms?.lifetimeMsMax ?? Infinity));
-    const expiresAt = endMs === Infinity ? undefined : new Date(endMs).toISOString();
+    const expiresAt = new Date(Math.min(this.usualEndMs(now), now.getTime() + (terms?.lifetimeMsMax ?? Infinity))).toISOString();
     const { name, description, restricted } = post;
     const token = { secretHash: hashSecret(secret), name, description, restricted, projects: post.projects ?? [], expiresAt };
     const id = await this.store.transaction(async (tx) => {
@@ -133,7 +133,17 @@ export class CertificateTokens {
     return operation;
   }
 
+  private usualEndMs(from: Date): number {
+    const end = expiryAfter(from, this.serverConfig.values().text('core.remote_token_expiry'));
+    return end?.getTime() ?? from.getTime() + DAY_MS;
+  }
+
   private async sweep(nowMs: ConfirmedMs): Promise<void> {
+    // Release 0.5.0 has stored tokens without an end.
+    if (this.store.readNow(listCertificateTokens).some(({ expiresAt }) => expiresAt === undefined)) {
+      const end = new Date(this.usualEndMs(new Date(this.trustedClock.latestMs()))).toISOString();
+      await this.store.transaction(async (tx) => limitCertificateTokens(tx, end));
+    }
     const expiredIn = (view: View): CertificateToken[] => listCertificateTokens(view).filter((token) => isExpired(token, nowMs));
     if (this.store.readNow(expiredIn).length === 0) return;
     // The server may join a cluster before the transaction runs: another token has the same key there.

@@ -48,7 +48,7 @@ export class CertificatesController {
     @PathName('fingerprint') prefix: string,
     @Json(CertificatePutSchema) put: CertificatePut,
   ): Promise<Reply> {
-    await this.certificates.update(caller, prefix, (current) => {
+    await this.certificates.update(caller, prefix, connectionOf(request), (current) => {
       checkIfMatch(request, current);
       return put;
     });
@@ -62,7 +62,7 @@ export class CertificatesController {
     @PathName('fingerprint') prefix: string,
     @Json(CertificatePutPatchSchema) patch: Partial<CertificatePut>,
   ): Promise<Reply> {
-    await this.certificates.update(caller, prefix, (current: Certificate) => {
+    await this.certificates.update(caller, prefix, connectionOf(request), (current: Certificate) => {
       checkIfMatch(request, current);
       return mergePatch<CertificatePut>(current, patch);
     });

@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import type { Certificate, CertificatePut, CertificatesPost } from '@incus/api/access/certificate.js';
+import { UNKNOWN_AUTHORITY } from '@incus/client/certificate-verdict.js';
 import { addColleagueClient, colleagueOfToken } from '@incus/db/repositories/access/auth-colleagues.repository.js';
 import {
   type CertificateContent,
@@ -20,7 +21,7 @@ import { type Caller, DEFAULT_PROJECT, isTrusted } from '../../core/access/calle
 import { demand, may } from '../../core/access/authorizer.js';
 import { type ObjectRef, SERVER } from '../../core/access/entitlements.js';
 import { TrustStore } from '../../core/access/trust.js';
-import { keepLimited } from '../../core/access/limited-keys.js';
+import { keepLimited, publicKeyOf } from '../../core/access/limited-keys.js';
 import { requireJoinToken } from './join-token-check.js';
 import { lifecycleEvent } from '../../core/events/event-hub.js';
 import type { Operation } from '../../core/operations/operation.js';
@@ -101,8 +102,12 @@ export class CertificatesService {
     if (shown.kind === 'join') return this.introduce(post, shown.token, connection);
     const own = ownCertificate(connection, this.trustedClock.agreedMs());
     // Asked first: a token that brings nothing is not used up.
-    if (connection.certificate === undefined || !this.trust.canBeTrusted(own.fingerprint, connection.certificate))
-      throw new Fault('forbidden', 'Client certificate is not signed by the CA of this server');
+    const problem = this.trust.problemOfShown(own.fingerprint, own.der);
+    if (problem !== undefined)
+      throw new Fault(
+        'forbidden',
+        problem === UNKNOWN_AUTHORITY ? 'Client certificate is not signed by the CA of this server' : `The ${problem}`,
+      );
     const used = await this.store.transaction(async (tx) => {
       const owner = colleagueOfToken(tx, hashSecret(shown.token.secret));
       const token = this.tokens.redeem(tx, shown.token.secret, this.trustedClock.latestMs());
@@ -143,17 +148,24 @@ export class CertificatesService {
   }
 
   /** @param change Computes the new content from the current one, and may refuse (ETag). */
-  async update(caller: Caller, prefix: string, change: (current: Certificate) => CertificatePut): Promise<void> {
+  async update(
+    caller: Caller,
+    prefix: string,
+    connection: ClientConnection,
+    change: (current: Certificate) => CertificatePut,
+  ): Promise<void> {
     await this.store.transaction(async (tx) => {
       const current = getCertificate(tx, prefix);
       const put = change(render(current));
-      if (!may(caller, 'can_edit', objectOf(current))) checkOwnChange(caller, current, put);
+      const isRenewal = !may(caller, 'can_edit', objectOf(current));
+      if (isRenewal) checkOwnChange(caller, current, put);
       refuseIgnoredProjects(put, current.projects);
       if (put.type !== current.type) throw invalid('The certificate type cannot be changed');
       const replaced =
         put.certificate !== '' && put.certificate !== current.certificate
           ? readPemCertificate(put.certificate, this.trustedClock.agreedMs())
           : undefined;
+      if (isRenewal && replaced !== undefined) requireKeyOf(replaced, current, connection);
       await updateCertificate(tx, current, {
         fingerprint: replaced?.fingerprint ?? current.fingerprint,
         certificate: replaced?.pem ?? current.certificate,
@@ -212,6 +224,17 @@ function checkOwnChange(caller: Caller, current: CertificateRecord, put: Certifi
   // With a certificate of its own choice, a browser would outlast its login.
   if (caller.identity.kind === 'tls' && caller.identity.isLogin === true)
     throw new Fault('forbidden', 'A login by link or passkey cannot replace its certificate');
+}
+
+/** Otherwise a client could put its own restrictions on the public certificate of an administrator. @throws Fault `forbidden` */
+function requireKeyOf(renewed: ClientCertificate, current: CertificateRecord, connection: ClientConnection): void {
+  const proven = [current.certificate, connection.certificate].flatMap((certificate) => (certificate ? publicKeyOf(certificate) : []));
+  if (proven.includes(publicKeyOf(renewed.der))) return;
+  throw new Fault(
+    'forbidden',
+    'A renewal must prove that you have the new key. Connect with the new certificate, and send the output of "incus remote get-client-token" ' +
+      'for the old one as a bearer token. Or keep the key, or ask an administrator',
+  );
 }
 
 /** The certificate the client showed when it connected. @throws Fault `invalid` */

@@ -5,7 +5,9 @@ import { WebSocket } from 'ws';
 import type { Certificate } from '@incus/api/access/certificate.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { Server } from '@incus/api/server/server.js';
+import { listCertificateTokens } from '@incus/db/repositories/access/certificates.repository.js';
 import { DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
+import { signedBy } from '../../../../../test/fixtures/key-token.js';
 import { until } from '../../../../../test/fixtures/until.js';
 import { CertificateTokens } from './certificate-tokens.service.js';
 
@@ -169,12 +171,23 @@ describe('a token', () => {
     await expireAt('2020-01-01T00:00:00.000Z');
     const change = slice.store.transaction.bind(slice.store);
     jest.spyOn(slice.store, 'transaction').mockImplementationOnce(async (work) => {
-      await expireAt(null);
+      await expireAt('2100-01-01T00:00:00.000Z');
       return change(work);
     });
     await slice.get(CertificateTokens).start();
     const stranger = await slice.client('stranger');
     expect((await slice.askTls(stranger, 'POST', '/1.0/certificates', { type: 'client', trust_token: token })).status).toBe(201);
+  });
+
+  test('lasts a day by default, also if an earlier release has stored it without an end', async () => {
+    const hoursLeft = (): number[] =>
+      slice.store.readNow(listCertificateTokens).map(({ expiresAt = '' }) => Math.round((Date.parse(expiresAt) - Date.now()) / 3_600_000));
+    await issue();
+    expect(hoursLeft()).toEqual([24]);
+    await slice.store.transaction(async (tx) => void tx.run('UPDATE certificates_tokens SET expires_at = NULL'));
+    await slice.stop();
+    slice = await DaemonSlice.start(slice.dir);
+    expect(hoursLeft()).toEqual([24]);
   });
 
   test('expires', async () => {
@@ -247,7 +260,9 @@ describe('a restricted client', () => {
     expect((await slice.askTls(client, 'PATCH', `/1.0/certificates/${other.certificate.fingerprint}`, { description: 'x' })).status).toBe(
       403,
     );
-    expect((await slice.askTls(client, 'PATCH', own(), { certificate: next.certificate.certificate })).status).toBe(200);
+    const renewal = { certificate: next.certificate.certificate };
+    expect((await slice.askTls(client, 'PATCH', own(), renewal)).error).toContain('A renewal must prove that you have the new key');
+    expect((await slice.askTls(next, 'PATCH', own(), renewal, await signedBy(client))).status).toBe(200);
     expect((await slice.askTls(next, 'GET', '/1.0/projects')).metadata).toEqual(['/1.0/projects/blah']);
     expect((await slice.askTls(client, 'GET', '/1.0/projects')).status).toBe(403);
     expect((await slice.askTls(next, 'DELETE', `/1.0/certificates/${next.certificate.fingerprint}`)).error).toBe(

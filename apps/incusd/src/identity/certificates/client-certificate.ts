@@ -1,5 +1,6 @@
-import { createHash, X509Certificate } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
 import { invalid } from '@incus/base/fault.js';
+import { fingerprintOf } from '@incus/client/certificate-verdict.js';
 import { certificateOf, pemTextOf } from '@incus/client/pem-file.js';
 
 /** Weaker RSA keys are refused, as in Incus. */
@@ -8,6 +9,7 @@ const RSA_BITS_MIN = 2048;
 /** A certificate as the trust store keeps it. */
 export interface ClientCertificate {
   readonly pem: string;
+  readonly der: Buffer;
   /** Lower-case hex SHA-256 of the DER form. */
   readonly fingerprint: string;
   /** Empty when the subject has none. */
@@ -41,7 +43,8 @@ export function readCertificate(der: Buffer, nowMs: number): ClientCertificate {
     throw invalid('RSA key is too weak (minimum of 2048bit)');
   return {
     pem: certificate.toString(),
-    fingerprint: createHash('sha256').update(certificate.raw).digest('hex'),
+    der: certificate.raw,
+    fingerprint: fingerprintOf(certificate),
     commonName: /^CN=(.*)$/m.exec(certificate.subject)?.[1] ?? '',
   };
 }

@@ -197,6 +197,10 @@ export function insertCertificateToken(tx: Tx, token: Omit<CertificateToken, 'id
   return id;
 }
 
+/** Gives this end to the tokens that have none. */
+export const limitCertificateTokens = (tx: Tx, expiresAt: string): void =>
+  void tx.run('UPDATE certificates_tokens SET expires_at = ? WHERE expires_at IS NULL', expiresAt);
+
 export const deleteCertificateToken = (tx: Tx, id: number): void => void tx.run('DELETE FROM certificates_tokens WHERE id = ?', id);
 
 function writeProjects(tx: Tx, table: string, owner: string, id: number, names: readonly string[]): void {

@@ -69,6 +69,13 @@ function remedyOf({ type, name, fingerprint }: Credential, directory: string): R
         advice: 'Empty and remove the member, delete its server.crt, restart it, and join it again',
         commands: [incus('cluster evacuate', [name]), incus('cluster remove', [name]), incus('cluster add', [name])],
       };
+    case 'revocations':
+      return {
+        subject: 'The revocation list of the CA',
+        isOfServer: true,
+        advice: 'Put a current list on every member. With an expired one, the server refuses all client certificates',
+        commands: [shellCommand('cp', 'LIST', `${directory}/ca.crl`)],
+      };
     case 'token':
       return {
         subject: `API token ${quote(name)}`,

@@ -43,7 +43,7 @@ export interface Member {
   readonly answer: Answer;
 }
 
-export const CREDENTIAL_TYPES = ['server', 'cluster', 'member', 'client', 'metrics', 'token'] as const;
+export const CREDENTIAL_TYPES = ['server', 'cluster', 'member', 'client', 'metrics', 'token', 'revocations'] as const;
 
 export interface Credential {
   readonly type: (typeof CREDENTIAL_TYPES)[number];

@@ -5,6 +5,7 @@ import { listCertificates } from '@incus/db/repositories/access/certificates.rep
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { remembered } from '@incus/db/store/remembered.js';
 import type { Store } from '@incus/db/store/store.js';
+import { TrustStore } from '../../../core/access/trust.js';
 import { ServerCertificate } from '../../../core/member/certificate.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { StoreOf } from '../../../core/store.port.js';
@@ -41,6 +42,7 @@ export class Credentials {
     @StoreOf private readonly store: Store,
     @ThisMemberOf private readonly thisMember: ThisMember,
     @ServerCertificate private readonly shown: ServerCertificate,
+    @TrustStore private readonly trust: TrustStore,
     @Inject(RouteIndex) private readonly routes: RouteIndex,
     @Inject(RoutesService) private readonly statuses: RoutesService,
   ) {}
@@ -56,7 +58,12 @@ export class Credentials {
       ...facts,
     }));
     this.parsed = new Map(certificates.map((one) => [one.fingerprint, one]));
-    return [...certificates, ...tokens(this.store)];
+    return [...certificates, ...tokens(this.store), ...this.revocationList()];
+  }
+
+  private revocationList(): Credential[] {
+    const list = this.trust.revocations;
+    return list === undefined ? [] : [{ type: 'revocations', name: 'ca.crl', fingerprint: '', fromMs: list.fromMs, untilMs: list.untilMs }];
   }
 
   private ofServers(): Certificate[] {
