@@ -93,7 +93,7 @@ beforeAll(async () => {
     'launch tiny till --project shop --target m3',
     'snapshot create web monday',
     'auth group create helpers',
-    'auth role add helpers operator instance/web',
+    'auth role add helpers operator instance/web --allow-root',
     `backup repository create offsite ${outside}/repository --password-file ${outside}/password`,
   ])
     ok(m1, line);

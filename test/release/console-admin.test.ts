@@ -251,10 +251,9 @@ withBrowser('administration in the console', () => {
       expect(query(`/1.0/x-upgrade/command?target=${planned[1]}`)).toMatchObject({ status: 'never-run' });
     });
 
-    test('a group gets a member and a role, and the first one comes with a warning', async () => {
+    test('a group gets a member and a role', async () => {
       await admin.click('Access');
       await admin.click('Create group');
-      await admin.sees('The first group also limits OIDC users');
       await admin.fill('Name', 'developers');
       await admin.fill('Description', MARKUP);
       await admin.submit();
@@ -288,12 +287,13 @@ withBrowser('administration in the console', () => {
       await admin.select('Role', 'operator');
       await admin.select('On', 'project');
       await admin.select('Project', 'shop');
-      expect(await commandIn(admin)).toBe('incus auth login-link user/carol --role=operator --on=project/shop');
+      await admin.page.getByRole('button', { name: 'Create link' }).click();
+      await admin.sees('The role operator in project "shop" is as good as');
+      await admin.page.getByLabel('Allow a role that is as good as root').check();
+      expect(await commandIn(admin)).toBe('incus auth login-link user/carol --role=operator --on=project/shop --allow-root');
       await admin.inspect('login-link');
       const link = await submitAndRead(admin, 'Create link');
       await admin.click('Done');
-      await admin.sees('The role operator in project "shop" is as good as');
-      await admin.page.getByRole('button', { name: 'Dismiss' }).last().click();
       await admin.inspect('groups');
       const carol = await Visitor.open(bed.browser, link);
       await carol.page.getByRole('meter', { name: 'Instances' }).and(carol.page.locator('[aria-valuetext="1 of 5"]')).waitFor();

@@ -108,7 +108,7 @@ withBrowser('remedies in the console', () => {
   test('a tenant sees what the quotas leave, and which field exceeds one', async () => {
     ok('project create team -c features.images=false -c features.profiles=false');
     ok('project set team limits.cpu=2 limits.memory=1GiB limits.processes=500 limits.instances=3');
-    const tenant = await bed.logIn(daemon, 'user/tom', '--role', 'operator', '--on', 'project/team');
+    const tenant = await bed.logIn(daemon, 'user/tom', '--role', 'operator', '--on', 'project/team', '--allow-root');
     await tenant.go('/create-instance?project=team');
     await tenant.sees('Project quota: 1 GiB of 1 GiB left');
     expect(await tenant.page.locator('input:invalid').count()).toBe(3);

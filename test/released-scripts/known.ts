@@ -15,6 +15,13 @@ export interface KnownDifference {
 
 export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   {
+    script: 'commands/access-token',
+    clients: ['old', 'new'],
+    was: 'operator: 0',
+    now: 'operator: 1',
+    heading: 'A role that is as good as root needs a flag',
+  },
+  {
     script: 'commands/export-again',
     clients: ['new'],
     was: 'second export: 0\nsecond',

@@ -26,7 +26,7 @@ beforeAll(async () => {
       cluster.ok(1, 'create', `on-${member}`, '--empty', '-s', 'pool', '--project', project, '--target', member);
   }
   own(1, 'auth', 'group', 'create', 'deployers');
-  own(1, 'auth', 'role', 'add', 'deployers', 'operator', 'project/web');
+  own(1, 'auth', 'role', 'add', 'deployers', 'operator', 'project/web', '--allow-root');
   token = own(1, 'auth', 'token', 'create', 'ci', '--groups', 'deployers', '--quiet').trim();
 }, 120_000);
 afterAll(() => cluster.dispose(), 60_000);
@@ -74,7 +74,7 @@ test('a change has one record, whoever passed it on, and all members have the sa
 }, 30_000);
 
 test('a role on one instance gets the end of its operation on another member, by event', async () => {
-  own(1, 'auth', 'role', 'add', 'deployers', 'operator', 'instance/on-m2', '--project', 'db');
+  own(1, 'auth', 'role', 'add', 'deployers', 'operator', 'instance/on-m2', '--project', 'db', '--allow-root');
   const headers = { authorization: `Bearer ${token}` };
   const socket = new WebSocket(`${urls[0]?.replace('https', 'wss') ?? ''}/1.0/events?project=db`, { headers, rejectUnauthorized: false });
   const heard: string[] = [];
@@ -99,7 +99,7 @@ test('the member that serves a forwarded request applies the authorization scrip
 test('in a restricted project a tenant chooses a member only if allowed, and copies and moves between members work', async () => {
   own(1, 'project', 'create', 'team', '-c', 'restricted=true');
   own(1, 'profile', 'device', 'add', 'default', 'root', 'disk', 'path=/', 'pool=pool', '--project', 'team');
-  own(1, 'auth', 'role', 'add', 'deployers', 'operator', 'project/team');
+  own(1, 'auth', 'role', 'add', 'deployers', 'operator', 'project/team', '--allow-root');
   const create = (): Promise<{ readonly error: string }> =>
     ask(1, 'POST', '/1.0/instances?project=team&target=m2', { name: 'c', source: { type: 'none' } });
   const location = (): string => own(1, 'list', '--project', 'team', '-f', 'csv', '-c', 'L').trim();

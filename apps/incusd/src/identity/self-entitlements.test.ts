@@ -58,7 +58,9 @@ test.each(CALLERS.filter((caller) => !['anonymous', 'stranger', 'metrics'].inclu
 test('inherited objects can be viewed, and need a role in the default project to be changed', async () => {
   await slice.ok('POST', '/1.0/projects', { name: 'thin', config: { 'features.profiles': 'false', 'features.images': 'false' } });
   const grant = (...projects: string[]): Promise<never> =>
-    slice.ok('PATCH', '/1.0/x-auth/groups/manager', { roles: projects.map((name) => ({ role: 'operator', type: 'project', name })) });
+    slice.ok('PATCH', '/1.0/x-auth/groups/manager?x-allow-root=true', {
+      roles: projects.map((name) => ({ role: 'operator', type: 'project', name })),
+    });
   await grant('thin');
   const inheriting = await entitlements('manager', 'project=thin');
   expect(inheriting).toMatchObject({ profile: ['can_view'], image: ['can_view'], network: ['can_view'] });

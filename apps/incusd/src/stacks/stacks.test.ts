@@ -498,7 +498,7 @@ test('the files of a stack without volumes outlive it, and are hidden from a vie
     certificate: certificate.replace(/-----.*-----|\n/g, ''),
     restricted: true,
   });
-  await slice.ok('POST', '/1.0/x-auth/groups', {
+  await slice.ok('POST', '/1.0/x-auth/groups?x-allow-root=true', {
     name: 'viewers',
     members: [`tls/${fingerprint}`],
     roles: [{ role: 'viewer', type: 'project', name: 'default' }],

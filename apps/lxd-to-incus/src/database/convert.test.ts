@@ -197,7 +197,6 @@ test('OIDC users of LXD 5.21 do not become administrators, and its volumes lose 
     CREATE TABLE storage_volumes_config (id INTEGER PRIMARY KEY, storage_volume_id INTEGER, key TEXT, value TEXT);
     INSERT INTO storage_volumes_config VALUES (1, 1, 'volatile.uuid', 'x'), (2, 1, 'user.note', 'kept');`;
   const { taken, said } = converted(dump, '5.21.0');
-  expect(taken.get("SELECT value FROM config WHERE key = 'authorization.client.oidc'")).toEqual({ value: 'groups' });
   expect(said).toContain('change: users of OpenID Connect have no rights until they are in a group');
   expect(taken.all('SELECT key FROM storage_volumes_config')).toEqual([{ key: 'user.note' }]);
   taken.close();

@@ -1,5 +1,8 @@
 /** `/1.0/x-auth/groups`: who may do what. Incus has nothing like it. */
 
+/** With this query parameter, a group may get a role whose holder can become root of the servers. */
+export const ALLOW_ROOT = 'x-allow-root';
+
 /** A role on the server, on a project with all that is in it, or on one object. */
 export interface AuthRole {
   /** viewer, user, operator, manager or admin: each may do what those before it may. */

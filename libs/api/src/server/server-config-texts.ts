@@ -28,7 +28,7 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'authorization.client.default':
     '[Authorizer](../access/identity.md#authorization-by-class-of-client) of the clients whose class has none: `allow`, `deny`, `openfga` or `scriptlet`.',
   'authorization.client.oidc':
-    'Authorizer of OIDC users: `allow`, `deny`, `openfga`, `scriptlet`, or the roles of their `groups`. The first group sets it to `groups`, unless it is set.',
+    'Authorizer of OIDC users: `allow`, `deny`, `openfga`, `scriptlet`, or the roles of their `groups`. Without it, OpenFGA decides if it is configured, and otherwise their groups. `allow` makes every account of the issuer an administrator.',
   'authorization.client.tls': 'Authorizer of certificates that are not restricted: `allow`, `deny`, `openfga` or `scriptlet`.',
   'authorization.client.tls-restricted':
     'Authorizer of restricted certificates: their projects (`tls` or `allow`), `deny`, `openfga` or `scriptlet`.',
@@ -88,7 +88,7 @@ export const SERVER_CONFIG_TEXTS: Readonly<Record<ServerConfigKeyName, string | 
   'core.proxy_https':
     'Proxy for outgoing HTTPS: image downloads, the OIDC issuer, OpenFGA, webhooks and Loki. Without it the environment variable `HTTPS_PROXY` applies.',
   'core.proxy_ignore_hosts': 'Hosts, domains and subnets that are reached without a proxy, separated by commas.',
-  'core.remote_token_expiry': 'Lifetime of a token for a new client. Without it tokens do not expire.',
+  'core.remote_token_expiry': 'Lifetime of a token for a new client.',
   'core.shutdown_action':
     'With `evacuate`, a cluster member is [evacuated](../clusters/clusters.md#evacuate-a-member) before its host shuts down.',
   'core.shutdown_timeout': 'Minutes that a shutdown waits for running operations.',

@@ -9,6 +9,7 @@ import { ConfirmDialog, FormDialog } from '../../ui/dialog.js';
 import { Select, TextField } from '../../ui/fields.js';
 import { groupUrl, KINDS, useIdentities, useIdentityName } from './identities.js';
 import { FIRST_ROLE, isSameRole, objectArgument, projectArgument, RoleFields, roleText } from './roles.js';
+import { RootChoice, withRootChoice } from './root-choice.js';
 
 interface OfGroup {
   readonly group: AuthGroup;
@@ -16,11 +17,11 @@ interface OfGroup {
 
 const OWN_ACCESS = 'your own access through this group';
 
-const changeGroup = ({ name }: AuthGroup, change: (current: AuthGroup) => Partial<AuthGroup>): Promise<void> =>
-  update<AuthGroup>(groupUrl(name), (current) => ({ ...current, ...change(current) }));
+const changeGroup = ({ name }: AuthGroup, change: (current: AuthGroup) => Partial<AuthGroup>, allowsRoot = false): Promise<void> =>
+  update<AuthGroup>(withRootChoice(groupUrl(name), allowsRoot), (current) => ({ ...current, ...change(current) }));
 
-const roleCommand = (verb: string, { name }: AuthGroup, role: AuthRole): string =>
-  incus('auth', 'role', verb, name, role.role, objectArgument(role), projectArgument(role));
+const roleCommand = (verb: string, { name }: AuthGroup, role: AuthRole, allowsRoot = false): string =>
+  incus('auth', 'role', verb, name, role.role, objectArgument(role), projectArgument(role), allowsRoot && '--allow-root');
 
 function useIsOwn({ name, members }: AuthGroup): boolean {
   const { id, groups, issuer_groups: claims = [] } = useSession().self;
@@ -96,14 +97,18 @@ export function RemoveGroupMember({ group, id }: OfGroup & { readonly id: string
 
 export function AddRole({ group }: OfGroup): ReactNode {
   const [role, setRole] = useState(FIRST_ROLE);
+  const [allowsRoot, setAllowsRoot] = useState(false);
   return (
     <FormDialog
       title={`Add a role to ${group.name}`}
       submitLabel="Add"
-      command={roleCommand('add', group, role)}
-      onSubmit={() => changeGroup(group, ({ roles }) => ({ roles: [...roles.filter((other) => !isSameRole(other, role)), role] }))}
+      command={roleCommand('add', group, role, allowsRoot)}
+      onSubmit={() =>
+        changeGroup(group, ({ roles }) => ({ roles: [...roles.filter((other) => !isSameRole(other, role)), role] }), allowsRoot)
+      }
     >
       <RoleFields value={role} onChange={setRole} />
+      <RootChoice role={role} value={allowsRoot} onChange={setAllowsRoot} />
     </FormDialog>
   );
 }

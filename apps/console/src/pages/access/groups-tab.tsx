@@ -14,7 +14,6 @@ import { Table } from '../../ui/table.js';
 import { Badge, None } from '../../ui/values.js';
 import { groupPage, useGroups, useIdentityName } from './identities.js';
 import { LoginLinkButton } from './login-link.js';
-import { FirstGroupWarning } from './first-group-warning.js';
 import { roleText } from './roles.js';
 import { FirstLine } from '../../ui/markdown.js';
 
@@ -45,7 +44,7 @@ export function GroupsTab(): ReactNode {
   );
   return (
     <>
-      {config['oidc.issuer'] && hasFullAccess(config) && (
+      {config['oidc.issuer'] && config['authorization.client.oidc'] === 'allow' && !config['openfga.api.url'] && (
         <Notice tone="warning">
           Everybody who can log in with OIDC has full access. To limit them to their groups, set <code>authorization.client.oidc</code> to{' '}
           <code>groups</code> in the <Link to="/settings">settings</Link>.
@@ -101,13 +100,6 @@ function CreateGroup(): ReactNode {
     >
       <TextField label="Name" value={name} onChange={setName} required autoFocus />
       <TextField label="Description" value={description} onChange={setDescription} />
-      <FirstGroupWarning />
     </FormDialog>
   );
-}
-
-function hasFullAccess(config: Readonly<Record<string, string | undefined>>): boolean {
-  const route = config['authorization.client.oidc'] ?? config['authorization.client.default'];
-  if (config['openfga.api.url']) return false;
-  return route === undefined ? !config['authorization.openfga.api.url'] : route === 'allow';
 }

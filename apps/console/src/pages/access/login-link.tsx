@@ -10,9 +10,9 @@ import { Button } from '../../ui/button.js';
 import { CodeBlock } from '../../ui/command.js';
 import { Dialog, FormDialog, openDialog } from '../../ui/dialog.js';
 import { Select, TextField } from '../../ui/fields.js';
-import { FirstGroupWarning } from './first-group-warning.js';
 import { useIdentities, useIdentityName } from './identities.js';
 import { FIRST_ROLE, objectArgument, projectArgument, RoleFields } from './roles.js';
+import { RootChoice, withRootChoice } from './root-choice.js';
 
 const NEW_PERSON = 'new';
 const EXPIRIES = [
@@ -58,6 +58,7 @@ export function CreateLoginLink({ identity: initial }: { readonly identity: stri
   const [chosen, choose] = useState(initial);
   const [name, setName] = useState('');
   const [role, setRole] = useState(FIRST_ROLE);
+  const [allowsRoot, setAllowsRoot] = useState(false);
   const [expiry, setExpiry] = useState('');
   const nameOf = useIdentityName();
   const known = useIdentities().filter(({ id }) => /^(user|tls)\//.test(id));
@@ -72,12 +73,14 @@ export function CreateLoginLink({ identity: initial }: { readonly identity: stri
       // The link would have that person's other roles too.
       if (identities.some(({ id }) => id === identity))
         throw new Error(`${identity} exists. Choose another name, or that person under "For"`);
-      await request('POST', '/1.0/x-auth/groups', group);
+      await request('POST', withRootChoice('/1.0/x-auth/groups', allowsRoot), group);
       created.current = JSON.stringify(group);
     }
     await showNewLink(identity, expiry);
   };
-  const grant = isNew ? [flag('role', role.role), role.type !== 'server' && flag('on', objectArgument(role))] : [];
+  const grant = isNew
+    ? [flag('role', role.role), role.type !== 'server' && flag('on', objectArgument(role)), allowsRoot && '--allow-root']
+    : [];
   return (
     <FormDialog
       title="Create a login link"
@@ -95,6 +98,7 @@ export function CreateLoginLink({ identity: initial }: { readonly identity: stri
         <>
           <TextField label="Name" hint="The person gets a group of this name." value={name} onChange={setName} required autoFocus />
           <RoleFields value={role} onChange={setRole} />
+          <RootChoice role={role} value={allowsRoot} onChange={setAllowsRoot} />
         </>
       )}
       <Select
@@ -104,7 +108,6 @@ export function CreateLoginLink({ identity: initial }: { readonly identity: stri
         onChange={setExpiry}
         hint={expiry !== '' && 'A login with an expiry of its own cannot register a passkey.'}
       />
-      {isNew && <FirstGroupWarning />}
     </FormDialog>
   );
 }

@@ -17,7 +17,7 @@ export function lockingKeys(before: ConfigMap, after: ConfigMap, { method, isToT
     if (key === 'core.https_trusted_proxy') return true;
     if (key === 'authorization.scriptlet') return value !== '';
     if (key === 'core.trust_ca_certificates') return method === 'tls' && value !== 'true';
-    if (key === 'authorization.client.oidc') return method === 'oidc' && value !== '' && value !== 'allow';
+    if (key === 'authorization.client.oidc') return method === 'oidc' && value !== 'allow';
     if (/^authorization\.client\.(default|tls)/.test(key)) return value !== '' && value !== 'allow';
     return method === 'oidc' && OF_OIDC.test(key);
   };

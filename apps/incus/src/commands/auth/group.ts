@@ -1,9 +1,9 @@
-import type { AuthGroup, AuthGroupPut } from '@incus/api/access/auth-group.js';
+import { ALLOW_ROOT, type AuthGroup, type AuthGroupPut } from '@incus/api/access/auth-group.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
 import { command, group } from '../../cli/command.js';
-import { columnsFlag, formatFlag, textFlag } from '../../cli/flags.js';
+import { boolFlag, columnsFlag, formatFlag, textFlag } from '../../cli/flags.js';
 import { writable } from '../../input/writable.js';
 import type { Column } from '../../output/columns.js';
 import { checkListFormat } from '../../output/render.js';
@@ -25,15 +25,18 @@ const KIND: ObjectKind = {
   url: ([name]) => path`/1.0/x-auth/groups/${name!}`,
 };
 
+export const allowRootFlag = boolFlag('Also grant a role whose holder can become root of the servers');
+export const rootQuery = (allowsRoot: boolean): { readonly [ALLOW_ROOT]?: 'true' } => (allowsRoot ? { [ALLOW_ROOT]: 'true' } : {});
+
 /** Fails if the group was changed since it was read. @param change Edits the members and roles in place. */
-export async function changeGroup(cli: Cli, argument: string, change: (group: AuthGroupPut) => void): Promise<string> {
+export async function changeGroup(cli: Cli, argument: string, change: (group: AuthGroupPut) => void, allowsRoot = false): Promise<string> {
   const { client, names, url } = await locate(KIND, cli, [argument]);
   const { value, etag } = await client.get<AuthGroup>(url);
   const body = writable<AuthGroupPut>(value, 'AuthGroupPut');
   body.members ??= [];
   body.roles ??= [];
   change(body);
-  await client.put(url, body, { etag });
+  await client.put(url, body, { etag, query: rootQuery(allowsRoot) });
   return names[0]!;
 }
 
@@ -53,13 +56,14 @@ incus auth identity add developers oidc/alice@example.org
 incus auth group create developers < config.yaml
     Create a group with members and roles from config.yaml`,
   arity: [1, 1],
-  flags: { description: textFlag('Group description') },
+  flags: { 'allow-root': allowRootFlag, description: textFlag('Group description') },
   async run({ cli, args, flags }) {
     refuseProjectFlag(cli, ROLE_ON_PROJECT);
     const input = await yamlFromStdin<AuthGroupPut>('AuthGroupPut');
     const { client, names } = await locate(KIND, cli, args);
     await client.requireExtension('x_auth');
-    await client.post(URL, { ...input, description: flags.description || (input.description ?? ''), name: names[0]! });
+    const body = { ...input, description: flags.description || (input.description ?? ''), name: names[0]! };
+    await client.post(URL, body, { query: rootQuery(flags['allow-root']) });
     if (!cli.quiet) printLine(`Group ${names[0]!} created`);
   },
 });

@@ -6,7 +6,7 @@ import { quoted } from '../../output/go-text.js';
 import { checkListFormat } from '../../output/render.js';
 import { printLine } from '../../output/stdio.js';
 import { printObjects } from '../objects/listing.js';
-import { changeGroup, listGroups } from './group.js';
+import { allowRootFlag, changeGroup, listGroups } from './group.js';
 import { refuseProjectFlag, ROLE_ON_PROJECT } from './project-flag.js';
 
 const OBJECTS = `Roles (each includes the roles above it):
@@ -15,6 +15,9 @@ const OBJECTS = `Roles (each includes the roles above it):
   operator  create, change and delete instances, volumes, images, profiles, networks
   manager   change the project itself; on the server: projects and storage pools
   admin     everything
+
+A role whose holder can become root, such as operator of a project that is not
+restricted, needs --allow-root.
 
 Objects:
   server                          everything
@@ -34,8 +37,12 @@ export function objectOf(text: string, project: string): Omit<AuthRole, 'role'> 
   return { type, project: isOfServer ? '' : type === 'project' ? name : project, name };
 }
 
-export const isSame = (one: AuthRole, other: AuthRole): boolean =>
+const isSame = (one: AuthRole, other: AuthRole): boolean =>
   (['role', 'type', 'project', 'name'] as const).every((field) => one[field] === other[field]);
+
+export function addRole(roles: AuthRole[], role: AuthRole): void {
+  if (!roles.some((known) => isSame(known, role))) roles.push(role);
+}
 
 /** The object of a role. */
 export const roleText = ({ type, project, name }: AuthRole): string => {
@@ -51,13 +58,12 @@ const add = command({
   example: `incus auth role add developers operator project/web
 incus auth role add guests user instance/demo --project web`,
   arity: [3, 3],
-  async run({ cli, args }) {
+  flags: { 'allow-root': allowRootFlag },
+  async run({ cli, args, flags }) {
     const { client } = await cli.resource(args[0]!);
     const role = { role: args[1]!, ...objectOf(args[2]!, client.project || 'default') };
     if (role.project !== cli.flags.project) refuseProjectFlag(cli, ROLE_ON_PROJECT);
-    const name = await changeGroup(cli, args[0]!, ({ roles }) => {
-      if (!roles.some((known) => isSame(known, role))) roles.push(role);
-    });
+    const name = await changeGroup(cli, args[0]!, ({ roles }) => addRole(roles, role), flags['allow-root']);
     if (!cli.quiet) printLine(`Group ${name} is ${role.role} of ${roleText(role)}`);
   },
 });

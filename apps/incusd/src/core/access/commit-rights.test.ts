@@ -25,7 +25,7 @@ afterAll(() => slice.dispose());
 type Ask = (...request: Parameters<RoleHolder['ask']>) => Promise<Answer>;
 
 async function token(name: string, role: object): Promise<string> {
-  await slice.ok('POST', '/1.0/x-auth/groups', { name, roles: [role] });
+  await slice.ok('POST', '/1.0/x-auth/groups?x-allow-root=true', { name, roles: [role] });
   return (await slice.ok<AuthTokenSecret>('POST', '/1.0/x-auth/tokens', { name, groups: [name] })).token;
 }
 

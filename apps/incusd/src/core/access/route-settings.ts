@@ -34,6 +34,9 @@ export function routeOf(config: ServerConfigValues, kind: ClientClass): Routed {
   const own = kind === 'other' ? DEFAULT_KEY : (`authorization.client.${kind}` as const);
   const key = config.text(own) === '' ? DEFAULT_KEY : own;
   const route = (config.text(key) || undefined) as Route | undefined;
+  // Anybody may be able to get an account at the issuer, so only their own key gives OIDC users full access.
+  if (kind === 'oidc' && key === DEFAULT_KEY && (route === undefined || route === 'allow'))
+    return { route: route === undefined && openFgaSettings(config) !== undefined ? undefined : 'groups' };
   if (route === undefined || (kind === 'other' && route !== 'deny')) return { route: undefined };
   const obstacle = obstacleOf(config, kind, route);
   return obstacle === undefined

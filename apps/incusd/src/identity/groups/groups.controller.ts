@@ -1,18 +1,19 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
-import type { AuthGroupPost, AuthGroupPut, AuthGroupsPost } from '@incus/api/access/auth-group.js';
+import { ALLOW_ROOT, type AuthGroupPost, type AuthGroupPut, type AuthGroupsPost } from '@incus/api/access/auth-group.js';
 import {
   AuthGroupPostSchema,
   AuthGroupPutPatchSchema,
   AuthGroupPutSchema,
   AuthGroupsPostSchema,
 } from '@incus/api/access/auth-group.schema.js';
+import { isTrue } from '@incus/api/values/go-text.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
 import { filteredSlices, listReply } from '../../core/http/list.js';
 import { streamed } from '../../core/http/streamed-list.js';
 import { mergePatch } from '../../core/http/patch.js';
 import { checkIfMatch, created, type Reply, sync } from '../../core/http/reply.js';
-import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName } from '../../core/http/request.js';
+import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../../core/http/request.js';
 import { AuthGroupsService } from './groups.service.js';
 
 const linkTo = (name: string): string => link(DEFAULT_PROJECT, 'x-auth', 'groups', name);
@@ -32,8 +33,12 @@ export class AuthGroupsController {
   }
 
   @Post('groups')
-  async create(@CallerOf caller: Caller, @Json(AuthGroupsPostSchema) post: AuthGroupsPost): Promise<Reply> {
-    await this.groups.create(caller, post);
+  async create(
+    @CallerOf caller: Caller,
+    @QueryOf query: URLSearchParams,
+    @Json(AuthGroupsPostSchema) post: AuthGroupsPost,
+  ): Promise<Reply> {
+    await this.groups.create(caller, post, isTrue(query.get(ALLOW_ROOT)));
     return created(linkTo(post.name));
   }
 
@@ -48,9 +53,10 @@ export class AuthGroupsController {
     @CallerOf caller: Caller,
     @HttpRequest request: FastifyRequest,
     @PathName('name') name: string,
+    @QueryOf query: URLSearchParams,
     @Json(AuthGroupPutSchema) put: AuthGroupPut,
   ): Promise<Reply> {
-    await this.groups.update(caller, name, (current) => {
+    await this.groups.update(caller, name, isTrue(query.get(ALLOW_ROOT)), (current) => {
       checkIfMatch(request, current);
       return put;
     });
@@ -62,9 +68,10 @@ export class AuthGroupsController {
     @CallerOf caller: Caller,
     @HttpRequest request: FastifyRequest,
     @PathName('name') name: string,
+    @QueryOf query: URLSearchParams,
     @Json(AuthGroupPutPatchSchema) patch: Partial<AuthGroupPut>,
   ): Promise<Reply> {
-    await this.groups.update(caller, name, (current) => {
+    await this.groups.update(caller, name, isTrue(query.get(ALLOW_ROOT)), (current) => {
       checkIfMatch(request, current);
       return mergePatch<AuthGroupPut>(current, patch);
     });

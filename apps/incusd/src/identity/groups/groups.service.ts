@@ -1,7 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault, invalid } from '@incus/base/fault.js';
+import { invalid } from '@incus/base/fault.js';
 import type { AuthGroup, AuthGroupPut, AuthGroupsPost, AuthIdentity, AuthRole, AuthSelf } from '@incus/api/access/auth-group.js';
-import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { LIST_LIMITS, requireAtMost } from '@incus/api/values/list-limits.js';
 import { certificateOwners } from '@incus/db/repositories/access/auth-colleagues.repository.js';
@@ -22,23 +21,18 @@ import {
 import { forgetUsersWithoutGroup } from '@incus/db/repositories/access/auth-holders.js';
 import { listAuthTokens } from '@incus/db/repositories/access/auth-tokens.repository.js';
 import { getCertificate, listCertificates } from '@incus/db/repositories/access/certificates.repository.js';
-import { readServerConfig, writeServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { LifecycleVerb } from '@incus/api/server/lifecycle-actions.js';
 import { type Caller, limitsOf } from '../../core/access/caller.js';
 import { type Role, ROLES } from '../../core/access/entitlements.js';
 import { OpenFgaAuthorizer } from '../../core/access/openfga/openfga-authorizer.js';
-import { openFgaSettings } from '../../core/access/openfga/openfga-settings.js';
-import { routeOf } from '../../core/access/route-settings.js';
 import { lifecycleEvent } from '../../core/events/event-hub.js';
 import { StoreOf } from '../../core/store.port.js';
 import { ColleagueClients } from '../certificates/colleague-clients.js';
 import { checkIdentityName, checkUserName } from '../identity-name.js';
-import { rootWarnings } from './root-roles.js';
+import { refuseRootRoles } from './root-roles.js';
 
 const EVERYTHING: AuthRole = { role: 'admin', type: 'server', project: '', name: '' };
-
-const MODE = 'authorization.client.oidc';
 
 /** `/1.0/x-auth`: groups of people and programs, and what they may do. */
 @Injectable()
@@ -83,37 +77,29 @@ export class AuthGroupsService {
     return { id, groups: [...groups], roles: found.flatMap((group) => group.roles), projects: [...(projects ?? [])] };
   }
 
-  /** With the first group, people who log in with OpenID Connect have the rights of their groups and no others. */
-  async create(caller: Caller, post: AuthGroupsPost): Promise<void> {
+  /** @param allowsRoot The caller knows that a role may be as good as root. */
+  async create(caller: Caller, post: AuthGroupsPost, allowsRoot: boolean): Promise<void> {
     checkIdentityName('group', post.name);
-    const warnings = await this.store.transaction(async (tx) => {
-      const isFirst = wouldLimitOidc(tx);
-      if (isFirst && caller.requestor.protocol === 'oidc')
-        throw new Fault(
-          'precondition',
-          `Creating the first group would remove your own access. Create it on the server or with a client certificate, or set ${MODE} first`,
-        );
+    await this.store.transaction(async (tx) => {
       const content = contentOf(tx, post);
+      if (!allowsRoot) refuseRootRoles(tx, content.roles);
       insertAuthGroup(tx, post.name, content);
-      if (isFirst) await writeServerConfig(tx, { [MODE]: 'groups' });
       tx.emit(groupEvent(caller, 'created', post.name));
-      return rootWarnings(tx, content.roles);
     });
-    for (const text of warnings) caller.warn?.(text);
   }
 
   /** @param change Computes the new content, and may refuse (ETag). */
-  async update(caller: Caller, name: string, change: (current: AuthGroup) => AuthGroupPut): Promise<void> {
-    const { warnings, tokenIds } = await this.store.transaction(async (tx) => {
+  async update(caller: Caller, name: string, allowsRoot: boolean, change: (current: AuthGroup) => AuthGroupPut): Promise<void> {
+    const tokenIds = await this.store.transaction(async (tx) => {
       const group = getAuthGroup(tx, name);
       const content = contentOf(tx, change(render(group)), group);
+      if (!allowsRoot) refuseRootRoles(tx, content.roles, group.roles);
       updateAuthGroup(tx, group.id, content);
       forgetUsersWithoutGroup(tx, usersOf(group));
       tx.emit(groupEvent(caller, 'updated', name));
-      return { warnings: rootWarnings(tx, content.roles, group.roles), tokenIds: await this.clients.removeDeparted(tx, caller) };
+      return this.clients.removeDeparted(tx, caller);
     });
     this.clients.forgetTokens(tokenIds);
-    for (const text of warnings) caller.warn?.(text);
   }
 
   async rename(caller: Caller, name: string, newName: string): Promise<void> {
@@ -135,14 +121,6 @@ export class AuthGroupsService {
     this.clients.forgetTokens(tokenIds);
   }
 }
-
-/** Whether a new group would be the one that limits OIDC users. */
-export const wouldLimitOidc = (view: View): boolean =>
-  listAuthGroups(view).length === 0 && hasOpenOidc(new ServerConfigValues(readServerConfig(view)));
-
-/** Whether OIDC users have full access that nobody has chosen for their class. */
-const hasOpenOidc = (config: ServerConfigValues): boolean =>
-  config.text(MODE) === '' && (routeOf(config, 'oidc').route ?? 'allow') === 'allow' && openFgaSettings(config) === undefined;
 
 const usersOf = ({ members }: AuthGroupContent): string[] => members.flatMap(({ kind, name }) => (kind === 'user' ? name : []));
 

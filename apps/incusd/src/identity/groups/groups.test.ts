@@ -47,12 +47,20 @@ const as = async (user: string, method: 'GET' | 'POST' | 'PUT' | 'DELETE', path:
 const names = async (user: string, path: string): Promise<string[]> =>
   ((await as(user, 'GET', path)).metadata as readonly { readonly name: string }[]).map(({ name }) => name);
 const group = (name: string, members: readonly string[], ...roles: readonly Partial<AuthRole>[]): Promise<never> =>
-  slice.ok('POST', GROUPS, { name, members, roles });
+  slice.ok('POST', `${GROUPS}?x-allow-root=true`, { name, members, roles });
 
-test('everybody may do everything until there is a group; then nobody without one may do anything', async () => {
-  expect((await as('alice', 'GET', '/1.0/projects/web')).status).toBe(200);
-  const own = await as('alice', 'POST', GROUPS, { name: 'mine' });
-  expect(own).toMatchObject({ status: 412, error: expect.stringContaining('would remove your own access') });
+test.each([
+  [{}, 403],
+  [{ 'authorization.client.default': 'allow' }, 403],
+  [{ 'authorization.client.oidc': 'allow' }, 200],
+])('with %j and no group, an account of the issuer gets the status %d', async (config, status) => {
+  await slice.ok('PATCH', '/1.0', { config });
+  const answer = await as('alice', 'GET', GROUPS);
+  await slice.ok('PATCH', '/1.0', { config: { 'authorization.client.default': '', 'authorization.client.oidc': '' } });
+  expect(answer.status).toBe(status);
+});
+
+test('an account of the issuer has the roles of its groups, and nothing without one', async () => {
   await group('ops', ['oidc/bob@example.org'], { role: 'admin', type: 'server' });
   expect((await as('alice', 'GET', '/1.0/projects/web')).error).toBe('This needs the role "viewer" on project "web"');
   expect(await names('alice', '/1.0/projects?recursion=1')).toEqual([]);
@@ -156,9 +164,12 @@ test.each([
   [{ role: 'operator', type: 'server' }, /as good as root/],
   [{ role: 'operator', type: 'project', name: 'closed' }, /^$/],
   [{ role: 'user', type: 'project', name: 'web' }, /^$/],
-])('a role that is as good as root says so when it is granted: %j', async (role, warning) => {
+])('a role that is as good as root is granted only on request: %j', async (role, refusal) => {
   await slice.ask('POST', '/1.0/projects', { name: 'closed', config: { restricted: 'true' } });
-  const warningOf = ({ headers }: Answer): string => decodeURIComponent(String(headers['x-incus-warning'] ?? ''));
-  expect(warningOf(await slice.ask('POST', GROUPS, { name: 'team', roles: [role] }))).toMatch(warning);
-  expect(warningOf(await slice.ask('PUT', `${GROUPS}/team`, { description: 'changed', roles: [role] }))).toBe('');
+  await slice.ok('POST', GROUPS, { name: 'team' });
+  expect((await slice.ask('POST', GROUPS, { name: 'new', roles: [role] })).error).toMatch(refusal);
+  for (const method of ['PUT', 'PATCH'] as const)
+    expect((await slice.ask(method, `${GROUPS}/team`, { roles: [role] })).error).toMatch(refusal);
+  await slice.ok('PUT', `${GROUPS}/team?x-allow-root=true`, { roles: [role] });
+  await slice.ok('PUT', `${GROUPS}/team`, { description: 'changed', roles: [role] });
 });

@@ -15,7 +15,12 @@ beforeAll(async () => {
   origin = `https://${await slice.listen()}`;
   provider = await startOidcProvider({ redirectUris: [`${origin}/oidc/callback`], accessTokenS: 3600 });
   await slice.ok('PATCH', '/1.0', {
-    config: { 'oidc.issuer': provider.issuer, 'oidc.client.id': 'incus', 'oidc.scopes': 'openid,offline_access,email' },
+    config: {
+      'authorization.client.oidc': 'allow',
+      'oidc.issuer': provider.issuer,
+      'oidc.client.id': 'incus',
+      'oidc.scopes': 'openid,offline_access,email',
+    },
   });
 });
 afterAll(async () => {

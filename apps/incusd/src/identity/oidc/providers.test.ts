@@ -21,7 +21,7 @@ beforeAll(async () => {
   origin = `https://${await slice.listen()}`;
   client = await slice.client('nobody');
   const roles = [{ role: 'viewer', type: 'project', name: 'default' }];
-  await slice.ok('POST', '/1.0/x-auth/groups', { name: 'developers', members: ['claim/engineering'], roles });
+  await slice.ok('POST', '/1.0/x-auth/groups?x-allow-root=true', { name: 'developers', members: ['claim/engineering'], roles });
 });
 afterAll(async () => {
   await slice.dispose();

@@ -1,6 +1,5 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
-import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import { DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
 import { OpenFgaServer } from '../../../../../test/fixtures/openfga-server.js';
 import { until } from '../../../../../test/fixtures/until.js';
@@ -76,15 +75,6 @@ test('the browser login of a local user has the route of that user', async () =>
   await set({ 'authorization.client.unix': 'deny' });
   const caller = { requestor: { protocol: 'admin', username: 'a-local-user' } } as Caller;
   expect(() => new ClientRoutes(slice.store, () => undefined).admit(caller, {} as never, undefined)).toThrow('Local users other than root');
-});
-
-test('the first group leaves OIDC users to a default route that denies, and to OpenFGA', async () => {
-  for (const config of [{ 'authorization.client.default': 'deny' }, renamed()]) {
-    await slice.ok('PUT', '/1.0', { config: { 'core.https_address': address, ...config } });
-    await slice.ok('POST', '/1.0/x-auth/groups', { name: 'first' });
-    await slice.ok('DELETE', '/1.0/x-auth/groups/first');
-    expect(serverConfigNow(slice.store)['authorization.client.oidc']).toBeUndefined();
-  }
 });
 
 test('a new route ends the open connections of its class', async () => {

@@ -101,7 +101,7 @@ const RIGHTS: readonly Tuple[] = [
 
 test('three people may do the same with built-in roles and with OpenFGA', async () => {
   const group = (name: string, member: string, role: object): Promise<never> =>
-    slice.ok('POST', '/1.0/x-auth/groups', { name, members: [`oidc/${member}@example.org`], roles: [role] });
+    slice.ok('POST', '/1.0/x-auth/groups?x-allow-root=true', { name, members: [`oidc/${member}@example.org`], roles: [role] });
   await group('web', 'alice', { role: 'operator', type: 'project', name: 'web' });
   await group('one', 'bob', { role: 'user', type: 'instance', project: 'db', name: 'one' });
   await group('all', 'carol', { role: 'viewer', type: 'server' });

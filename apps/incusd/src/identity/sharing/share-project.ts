@@ -1,5 +1,6 @@
 /** The keys that a shared project gets, and what in it stands against them. */
 import { Fault, invalid } from '@incus/base/fault.js';
+import { waysToRoot } from '@incus/api/access/ways-to-root.js';
 import { checkNewLimits, type CountedInstance, type ProjectContents } from '@incus/api/projects/project-limits.js';
 import { checkRestrictions, isRestrictedProject, listed, PROXIES } from '@incus/api/projects/project-restrictions.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
@@ -15,7 +16,6 @@ import type { View } from '@incus/db/store/store.js';
 import { isMeantToRun } from '../../instances/core/meant-to-run.js';
 import { checkProjectConfig, withInitialFeatures } from '../../projects/project-config.js';
 import { withoutEmpty } from '../../projects/stacks/differences.js';
-import { waysToRoot } from '../../projects/ways-to-root.js';
 
 const REPOSITORIES = 'restricted.backups.repositories';
 const GROUPS = 'restricted.cluster.groups';

@@ -2,14 +2,11 @@
 import { conflict, invalid } from '@incus/base/fault.js';
 import type { AuthRole } from '@incus/api/access/auth-group.js';
 import type { SharesPost } from '@incus/api/access/sharing.js';
-import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { type AuthGroupRecord, listAuthGroups } from '@incus/db/repositories/access/auth-groups.repository.js';
-import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { isOperatorOf, operates } from '../../projects/project-operators.js';
-import { wouldLimitOidc } from '../groups/groups.service.js';
-import { rootWarnings } from '../groups/root-roles.js';
+import { wayToRootOf } from '../groups/root-roles.js';
 
 export type Sharing = Pick<SharesPost, 'project' | 'name'>;
 
@@ -42,9 +39,7 @@ export function checkPerson(view: View, { project, name }: Sharing): string[] {
   const groups = groupsOf(view, name);
   const others = groups.flatMap(({ roles }) => roles).filter((role) => !isOperatorOf(role, project));
   const isAdministrator = others.some(({ role, type }) => role === 'admin' && type === 'server');
-  const [danger] = isAdministrator ? ['The role admin on the server is as good as root'] : rootWarnings(view, others);
+  const danger = isAdministrator ? 'The role admin on the server is as good as root' : wayToRootOf(view, others);
   if (danger !== undefined) throw invalid(`user/${name} has more rights than a colleague may have, so choose a different name. ${danger}`);
-  if (others.length > 0) return [`user/${name} keeps the other roles of ${groups.map((group) => quote(group.name)).join(', ')}`];
-  const hasOidc = new ServerConfigValues(readServerConfig(view)).text('oidc.issuer') !== '';
-  return hasOidc && wouldLimitOidc(view) ? ['This creates the first group. From then on, OIDC users without a group have no access'] : [];
+  return others.length === 0 ? [] : [`user/${name} keeps the other roles of ${groups.map((group) => quote(group.name)).join(', ')}`];
 }

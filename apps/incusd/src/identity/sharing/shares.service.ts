@@ -75,7 +75,7 @@ export class SharesService {
     for (const group of granting) {
       if (group.roles.length === 1) await this.groups.remove(caller, group.name);
       else
-        await this.groups.update(caller, group.name, (now) => ({
+        await this.groups.update(caller, group.name, false, (now) => ({
           ...now,
           roles: now.roles.filter((role) => !isOperatorOf(role, project)),
         }));

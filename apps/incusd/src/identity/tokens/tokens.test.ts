@@ -13,7 +13,10 @@ beforeAll(async () => {
   slice = await DaemonSlice.start();
   await slice.listen();
   for (const name of ['web', 'db']) await slice.ok('POST', '/1.0/projects', { name });
-  await slice.ok('POST', '/1.0/x-auth/groups', { name: 'deployers', roles: [{ role: 'operator', type: 'project', name: 'web' }] });
+  await slice.ok('POST', '/1.0/x-auth/groups?x-allow-root=true', {
+    name: 'deployers',
+    roles: [{ role: 'operator', type: 'project', name: 'web' }],
+  });
 });
 afterAll(() => slice.dispose());
 

@@ -99,7 +99,7 @@ test('the longest grant decides, and no change of grants leaves a route outside'
 test('the operator of one instance can neither join nor shadow the route of a different one', async () => {
   const { slice } = world;
   await create('own', {});
-  await slice.ok('POST', '/1.0/x-auth/groups', {
+  await slice.ok('POST', '/1.0/x-auth/groups?x-allow-root=true', {
     name: 'own',
     roles: [{ role: 'operator', type: 'instance', project: home.name, name: 'own' }],
   });

@@ -35,7 +35,7 @@ const keysOf = async (project: Project, name: string) =>
 /** Asks with one role. */
 async function userWith(name: string, role: object) {
   const { slice } = world;
-  await slice.ok('POST', '/1.0/x-auth/groups', { name, roles: [role] });
+  await slice.ok('POST', '/1.0/x-auth/groups?x-allow-root=true', { name, roles: [role] });
   const { token } = await slice.ok<{ token: string }>('POST', '/1.0/x-auth/tokens', { name, groups: [name] });
   const client = await slice.client(name);
   return (method: Parameters<typeof slice.askTls>[1], url: string, body?: object) =>

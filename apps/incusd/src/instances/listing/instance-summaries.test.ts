@@ -69,7 +69,7 @@ test('a role on one instance shows only that one, also in glances and histories'
     certificate: certificate.replace(/-----[A-Z ]+-----|\n/g, ''),
   });
   const roles = [{ role: 'viewer', type: 'instance', project: 'default', name: 'web' }];
-  await slice.ok('POST', '/1.0/x-auth/groups', { name: 'web', members: [`tls/${fingerprint}`], roles });
+  await slice.ok('POST', '/1.0/x-auth/groups?x-allow-root=true', { name: 'web', members: [`tls/${fingerprint}`], roles });
   for (const path of ['x-instances?all-projects=true', 'x-instances?name=web&name=vm', 'x-instance-glances?name=web&name=vm'])
     expect(names((await slice.askTls(client, 'GET', `/1.0/${path}`)).metadata)).toEqual(['default/web']);
   const status = async (name: string): Promise<number> => (await slice.askTls(client, 'GET', `/1.0/x-usage/instances/${name}`)).status;

@@ -29,7 +29,7 @@ export function carryAccessRules(taken: Connection, source: SourceDatabase, kind
     ...unknownRules(config, kind),
     ...scriptletFindings(taken, config, check),
     ...identityFindings(source, config),
-    ...restrictLogins(taken, source, config),
+    ...loginFindings(config),
   ];
 }
 
@@ -77,9 +77,11 @@ function identityFindings(source: SourceDatabase, config: Config): Finding[] {
   return [...groups, change(`logins of ${people}`, 'are not taken over', 'Give them roles with "incus auth" afterwards')];
 }
 
-/** In LXD 5.21 a login alone gives no rights. Here it would give all of them, until there is a group. */
-function restrictLogins(taken: Connection, source: SourceDatabase, config: Config): Finding[] {
-  if (!source.has('identities') || !config.has('oidc.issuer')) return [];
-  taken.run("INSERT INTO config (key, value) VALUES (?, 'groups')", OIDC_ROUTE);
-  return [change('users of OpenID Connect', 'have no rights until they are in a group', 'Create the groups again with "incus auth"')];
+/** On the source, every account of the issuer may have been an administrator. */
+function loginFindings(config: Config): Finding[] {
+  const hasOpenFga = config.has('openfga.api.url') || config.has('authorization.openfga.api.url');
+  const isRouted = config.has(OIDC_ROUTE) || (config.get('authorization.client.default') ?? 'allow') !== 'allow';
+  if (!config.has('oidc.issuer') || hasOpenFga || isRouted) return [];
+  const remedy = config.has(AUTHORIZATION_KEY) ? `Set ${OIDC_ROUTE}=scriptlet afterwards` : 'Create groups with "incus auth" afterwards';
+  return [change('users of OpenID Connect', 'have no rights until they are in a group', remedy)];
 }

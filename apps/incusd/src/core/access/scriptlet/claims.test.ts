@@ -32,7 +32,7 @@ beforeAll(async () => {
   await slice.listen();
   await slice.ok('PATCH', '/1.0', { config: { ...oidcConfig(issuer.url), 'authorization.scriptlet': RULES } });
   const roles = [{ role: 'admin', type: 'server' }];
-  await slice.ok('POST', '/1.0/x-auth/groups', { name: 'all', members: ['claim/all'], roles });
+  await slice.ok('POST', '/1.0/x-auth/groups?x-allow-root=true', { name: 'all', members: ['claim/all'], roles });
   anybody = await slice.client('anybody');
 });
 afterAll(async () => {
