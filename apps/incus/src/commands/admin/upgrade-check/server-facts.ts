@@ -1,8 +1,12 @@
+import type { AuthGroup } from '@incus/api/access/auth-group.js';
+import type { Certificate } from '@incus/api/access/certificate.js';
 import type { HealthReport } from '@incus/api/cluster/health.js';
 import type { UpgradeState } from '@incus/api/cluster/upgrade.js';
 import { type Route, ROUTES_EXTENSION } from '@incus/api/ingress/route.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { NotificationTarget } from '@incus/api/cluster/notification-target.js';
+import type { Project } from '@incus/api/projects/project.js';
+import type { Operation } from '@incus/api/server/operation.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 
@@ -21,6 +25,10 @@ export interface ServerFacts {
   readonly routes: readonly Route[];
   readonly health: Pick<HealthReport, 'findings' | 'notes'>;
   readonly notificationTargets: readonly NotificationTarget[];
+  readonly certificates: readonly Certificate[];
+  readonly groups: readonly AuthGroup[];
+  readonly projects: readonly Project[];
+  readonly runningOperations: readonly Operation[];
 }
 
 /** Release 0.1.0 does not report its schema. */
@@ -34,13 +42,20 @@ export async function readServerFacts(client: IncusClient): Promise<ServerFacts>
   const read = async <T>(extension: string, url: string, absent: T): Promise<T> =>
     (await client.hasExtension(extension)) ? (await client.get<T>(url)).value : absent;
   const { schema, members } = await read<Pick<UpgradeState, 'schema' | 'members'>>('x_upgrade', '/1.0/x-upgrade', FIRST_RELEASE);
-  const [instances, routes, health, notificationTargets] = await Promise.all([
-    read<Instance[]>('instance_all_projects', '/1.0/instances?recursion=1&all-projects=true', []),
-    read<Route[]>(ROUTES_EXTENSION, '/1.0/x-routes?recursion=1&all-projects=true', []),
-    read<ServerFacts['health']>('x_health', '/1.0/x-health', { findings: [] }),
-    read<NotificationTarget[]>('x_notifications', '/1.0/x-notification-targets?recursion=1', []),
-  ]);
-  return { schema, upgradedAt: await timeOfStep(client), members, config: config ?? {}, instances, routes, health, notificationTargets };
+  return {
+    schema,
+    upgradedAt: await timeOfStep(client),
+    members,
+    config: config ?? {},
+    instances: await read('instance_all_projects', '/1.0/instances?recursion=1&all-projects=true', []),
+    routes: await read(ROUTES_EXTENSION, '/1.0/x-routes?recursion=1&all-projects=true', []),
+    health: await read('x_health', '/1.0/x-health', { findings: [] }),
+    notificationTargets: await read('x_notifications', '/1.0/x-notification-targets?recursion=1', []),
+    certificates: (await client.get<Certificate[]>('/1.0/certificates?recursion=1')).value,
+    groups: await read('x_auth', '/1.0/x-auth/groups?recursion=1', []),
+    projects: (await client.get<Project[]>('/1.0/projects?recursion=1')).value,
+    runningOperations: (await client.get<{ running?: Operation[] }>('/1.0/operations?recursion=1')).value.running ?? [],
+  };
 }
 
 async function timeOfStep(client: IncusClient): Promise<string | undefined> {

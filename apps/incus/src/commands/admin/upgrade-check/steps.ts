@@ -6,12 +6,13 @@ import { isHostDataDisk, SERVICE_KEY } from '@incus/api/server/stack.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import type { REMOVED_SETTINGS } from '@incus/api/values/removed-keys.js';
+import { endlessTokens, openSso, refusedCertificates, restrictedClients, rootRoles } from './access-steps.js';
 import { PREVIOUS, type ServerFacts } from './server-facts.js';
 
 export interface UpgradeStep {
   readonly title: string;
   readonly action: string;
-  /** Names what the step concerns on a server. Absent if it concerns the scripts of every user. */
+  /** Names what the step concerns on a server. Absent if the API cannot show that. */
   readonly find?: (facts: ServerFacts) => readonly string[];
 }
 
@@ -88,6 +89,35 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     action: 'Restart them before the upgrade.',
     find: olderGuests,
   },
+  {
+    title: 'SSO accounts have only the roles of their groups',
+    action: 'Put your administrators into a group first, or set authorization.client.oidc.',
+    find: openSso,
+  },
+  { title: 'Expired certificates are refused', action: 'Add a current certificate for each client.', find: refusedCertificates },
+  { title: 'A revocation list must be current', action: 'If the server has ca.crl, replace it before its next update is due.' },
+  {
+    title: 'The client checks the name and the dates of a server',
+    action: 'Renew a server certificate that has expired or lacks its name.',
+  },
+  {
+    title: 'A renewal proves that the client has the new key',
+    action: 'Change the scripts with which these clients replace their own certificates.',
+    find: restrictedClients,
+  },
+  { title: 'Trust tokens expire after a day', action: 'Use them within a day of the upgrade, or create new ones.', find: endlessTokens },
+  {
+    title: 'A role that is as good as root needs a flag',
+    action:
+      'Restrict the project or remove the role, unless you trust its holders with the server. Add --allow-root to scripts that grant it.',
+    find: rootRoles,
+  },
+  {
+    title: 'A disk cannot be mounted through /proc/self',
+    action: 'Give the disk a different path.',
+    find: ({ instances }) => disksOf(instances, ({ path = '' }) => /^\/*(proc\/+(\d+|self|thread-self|net)|dev\/+fd)\//.test(path)),
+  },
+  { title: 'A job returns no hooks or settings of git', action: 'Let a job that must return a whole repository pack it.' },
   {
     title: 'Private names refuse public visitors',
     action: 'Give the option allow=any to each route that must stay open.',

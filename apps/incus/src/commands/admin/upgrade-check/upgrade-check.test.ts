@@ -1,10 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
+import type { Certificate } from '@incus/api/access/certificate.js';
 import type { Route } from '@incus/api/ingress/route.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { REMOVED_SETTINGS } from '@incus/api/values/removed-keys.js';
+import { TestAuthority } from '../../../../../../test/fixtures/test-authority.js';
 import type { ServerFacts } from './server-facts.js';
 import { UPGRADE_STEPS } from './steps.js';
 import { dueSteps } from './upgrade-check.js';
@@ -17,6 +19,10 @@ const NEW_SERVER: ServerFacts = {
   routes: [],
   health: { findings: [] },
   notificationTargets: [],
+  certificates: [],
+  groups: [],
+  projects: [],
+  runningOperations: [],
 };
 
 const objectsOf = (facts: Partial<ServerFacts>): string[] => dueSteps({ ...NEW_SERVER, ...facts }).flatMap(({ objects }) => objects);
@@ -81,4 +87,27 @@ test('an instance is named if it has run since before the schema of the previous
     started('new', 'Running', '2026-03-01T00:00:00Z'),
   ];
   expect(objectsOf({ upgradedAt: '2026-02-01T00:00:00Z', instances })).toEqual(['instance old (project team)']);
+});
+
+test.each([
+  [{}, true],
+  [{ 'authorization.client.default': 'allow' }, true],
+  [{ 'authorization.client.oidc': 'allow' }, false],
+  [{ 'authorization.client.oidc': 'groups' }, false],
+  [{ 'authorization.openfga.api.url': 'https://fga.example' }, false],
+])('with %j, the accounts of an issuer lose their access: %s', (keys, isNamed) => {
+  const config = { 'oidc.issuer': 'https://login.example', ...keys };
+  expect(objectsOf({ config })).toEqual(isNamed ? ['the accounts of https://login.example'] : []);
+});
+
+test('an expired certificate and a role that is as good as root are named', async () => {
+  const authority = await TestAuthority.make();
+  const entry = async (name: string, endsMs: number): Promise<Certificate> =>
+    ({ name, type: 'client', certificate: (await authority.issue(name, { endsMs })).client.certificate.certificate }) as Certificate;
+  const certificates = [await entry('old', Date.now() - 1000), await entry('new', Date.now() + 60_000)];
+  const roles = ['viewer', 'operator'].map((role) => ({ role, type: 'project', project: 'web', name: 'web' }));
+  expect(objectsOf({ certificates, groups: [{ name: 'team', description: '', members: [], roles }] })).toEqual([
+    expect.stringMatching(/^client old: the certificate has expired on/),
+    expect.stringMatching(/^group team: The role operator in project "web" is as good as root/),
+  ]);
 });

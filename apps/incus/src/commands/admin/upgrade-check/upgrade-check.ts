@@ -9,7 +9,7 @@ import { UPGRADE_STEPS } from './steps.js';
 export interface DueStep {
   readonly step: string;
   readonly action: string;
-  /** Empty if the step concerns scripts, which the server cannot see. */
+  /** Empty if the step concerns scripts or files, which the server cannot see. */
   readonly objects: readonly string[];
 }
 
@@ -24,7 +24,7 @@ export function dueSteps(facts: ServerFacts): DueStep[] {
 }
 
 function objectsCell(objects: readonly string[], isTable: boolean): string {
-  if (objects.length === 0) return 'your scripts';
+  if (objects.length === 0) return 'your scripts and files';
   if (!isTable) return objects.join('\n');
   const rest = objects.length - SHOWN_OBJECTS;
   return [...objects.slice(0, SHOWN_OBJECTS).map(wrapWords), ...(rest > 0 ? [`and ${rest} more; see --format yaml`] : [])].join('\n');

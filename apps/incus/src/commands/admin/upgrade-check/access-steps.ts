@@ -1,0 +1,40 @@
+/** The upgrade steps that close a way into the server. */
+import { X509Certificate } from 'node:crypto';
+import { wayToRoot } from '@incus/api/access/ways-to-root.js';
+import { judgeCertificate } from '@incus/client/certificate-verdict.js';
+import type { ServerFacts } from './server-facts.js';
+
+export function openSso({ config }: ServerFacts): string[] {
+  const route = config['authorization.client.oidc'] ?? config['authorization.client.default'];
+  const hasOpenFga = 'openfga.api.url' in config || ('authorization.openfga.api.url' in config && route === undefined);
+  const isOpen = !('authorization.client.oidc' in config) && (route ?? 'allow') === 'allow' && !hasOpenFga;
+  return isOpen && config['oidc.issuer'] ? [`the accounts of ${config['oidc.issuer']}`] : [];
+}
+
+export const refusedCertificates = ({ certificates }: ServerFacts): string[] =>
+  certificates
+    .filter(({ type }) => type !== 'server')
+    .flatMap(({ name, certificate }) => {
+      const problem = judgeCertificate(new X509Certificate(certificate), { purpose: 'client' })(Date.now());
+      return problem === undefined ? [] : `client ${name}: the ${problem}`;
+    });
+
+export const restrictedClients = ({ certificates }: ServerFacts): string[] =>
+  certificates.filter(({ type, restricted }) => type === 'client' && restricted).map(({ name }) => `client ${name}`);
+
+/** A join token has always had an end. */
+export const endlessTokens = ({ runningOperations }: ServerFacts): string[] =>
+  runningOperations.flatMap(({ class: kind, metadata }) => {
+    const { request, expiresAt } = (metadata ?? {}) as { request?: { name?: string }; expiresAt?: string };
+    return kind === 'token' && request !== undefined && expiresAt === undefined ? `token ${request.name}` : [];
+  });
+
+export function rootRoles({ groups, projects }: ServerFacts): string[] {
+  const configs = new Map(projects.map(({ name, config }) => [name, config]));
+  return groups.flatMap(({ name, roles }) =>
+    roles.flatMap((role) => {
+      const way = wayToRoot(role, configs.get(role.project));
+      return way === undefined ? [] : `group ${name}: ${way}`;
+    }),
+  );
+}
