@@ -59,14 +59,14 @@ function olderMembers({ schema, members }: ServerFacts): string[] {
   return [`the database, which has schema ${schema}`, ...older.map(({ name, release }) => `member ${name} (${release})`)];
 }
 
-/** Health names only those with restricted disks or outdated helpers. A server that needs a stop restarts all. */
+/** From a remote, only health tells, and it names only containers with restricted disks. A server that needs a stop restarts all. */
 function olderGuests({ schema, upgradedAt, instances, health }: ServerFacts): string[] {
   if (schema < PREVIOUS) return [];
   if (upgradedAt === undefined)
-    return health.findings.flatMap(({ x_code, message }) => (x_code === 'instance-needs-restart' ? message : []));
-  return instances
-    .filter(({ status, last_used_at }) => status !== 'Stopped' && Date.parse(last_used_at) < Date.parse(upgradedAt))
-    .map(nameOf);
+    return health.findings.flatMap(({ message }) => /^Instance .*?(?= has run since before the upgrade)/.exec(message) ?? []);
+  const startedBefore = ({ last_used_at: started }: Instance): boolean =>
+    Date.parse(started) > 0 && Date.parse(started) < Date.parse(upgradedAt);
+  return instances.filter((instance) => instance.status !== 'Stopped' && startedBefore(instance)).map(nameOf);
 }
 
 function openPrivateRoutes({ config, routes }: ServerFacts): string[] {
@@ -173,8 +173,12 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
   },
   {
     title: 'Stacks share a route only on request',
-    action: 'Give the option "shared" to a new route that a different instance has too.',
-    find: removed('apply.share_routes', 26),
+    action: 'Give the option "shared" to each route that a stack shares with other instances.',
+    find: removed('apply.share_routes', 26, ({ routes }) =>
+      routes
+        .filter(({ backends, options }) => backends.length > 1 && !isTrue(options?.shared))
+        .map(({ name, project }) => inProject('route', name, project)),
+    ),
   },
   {
     title: 'Health reports every error',

@@ -84,6 +84,7 @@ test('an instance is named if it has run since before the schema of the previous
   const instances = [
     started('old', 'Running', '2026-01-01T00:00:00Z'),
     started('off', 'Stopped', '2026-01-01T00:00:00Z'),
+    started('never', 'Error', '1970-01-01T00:00:00Z'),
     started('new', 'Running', '2026-03-01T00:00:00Z'),
   ];
   expect(objectsOf({ upgradedAt: '2026-02-01T00:00:00Z', instances })).toEqual(['instance old (project team)']);
