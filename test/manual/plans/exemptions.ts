@@ -60,6 +60,7 @@ export const EXEMPTIONS: readonly Exemption[] = [
   { page: 'docs/internals/correctness.md', commands: /^npm /, reason: 'Starts the simulations and other tests, some for half an hour' },
   { page: 'docs/internals/operator.md', commands: /^(npm|unshare) /, reason: 'test/system/operator.test.ts runs the operator' },
   { page: 'docs/internals/testing.md', commands: /^np[mx] /, reason: 'Starts the tests, including this one' },
+  { page: 'docs/internals/testing.md', commands: /make\.sh /, reason: 'Replaces fixtures in the checkout' },
   { page: 'docs/start/installing.md', commands: /^(npm|apt-get) /, reason: PACKAGES },
   {
     page: 'docs/start/upgrading.md',

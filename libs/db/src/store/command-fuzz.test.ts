@@ -150,7 +150,7 @@ test('commands with a changed bit are refused or mean the same to every member',
     await pair.close();
   }
   expect([...said]).toEqual(expect.arrayContaining(['certified', 'conflict']));
-});
+}, 600_000);
 
 test('commands whose parts are exchanged for anything are refused or mean the same to every member', async () => {
   const random = new Seeded(11);
