@@ -5,8 +5,9 @@ const LOGGING = 'Whether a daemon logs a line during the exchange depends on tim
 /** The server itself, who may call it, certificates and events. */
 export const SERVER: readonly KnownDifference[] = [
   {
-    exchange: 'certificates: *',
+    exchange: '*: *',
     at: '*expiresAt',
+    ours: '"<time>"',
     stock: 'absent',
     reason: 'A trust token expires after a day by default. In Incus it works for ever.',
   },
