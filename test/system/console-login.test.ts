@@ -99,12 +99,7 @@ withBrowser('logins to the console', () => {
 
   test('an OIDC user logs in at the issuer, is told to ask for a role, gets one by a group there, and logs out', async () => {
     // The provider is in this process, so the client must not block it.
-    const keys = [
-      'authorization.client.oidc=allow',
-      `oidc.issuer=${provider.issuer}`,
-      'oidc.client.id=incus',
-      'oidc.scopes=openid,offline_access,email',
-    ];
+    const keys = [`oidc.issuer=${provider.issuer}`, 'oidc.client.id=incus', 'oidc.scopes=openid,offline_access,email'];
     expect(await daemon.incusInBackground(['config', 'set', ...keys])).toBe(0);
     const alice = await Visitor.open(bed.browser, `https://127.0.0.1:${port}/ui/`);
     await alice.click('Log in with SSO');
