@@ -32,7 +32,9 @@ describeIf(possible, 'needs root').each(PAIRS)('single sign-on with the daemon: 
     daemon = await TestDaemon.start({ flavour, name: 'oidc' });
     address = `127.0.0.1:${await freePort()}`;
     await run(['config', 'set', `core.https_address=${address}`]);
-    await run(['config', 'set', `oidc.issuer=${provider.issuer}`, 'oidc.client.id=incus', 'authorization.client.oidc=allow']);
+    await run(['config', 'set', `oidc.issuer=${provider.issuer}`, 'oidc.client.id=incus']);
+    // That is the default of the stock daemon.
+    if (flavour === 'ours') await run(['config', 'set', 'authorization.client.oidc=allow']);
   });
   afterAll(async () => {
     await daemon.dispose();

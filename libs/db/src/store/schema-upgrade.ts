@@ -29,7 +29,7 @@ export interface UpgradedStore {
  * works, so the others keep their majority.
  *
  * A member that is out of reach for a while does not count, because nobody serves who could remove it. Only the leader decides this,
- * so that one cut link shuts nobody out, and only if a majority of the voters knows the step.
+ * so that one cut link shuts nobody out, and only if a majority of the voters knows the step. A log in etcd needs no such majority.
  */
 export async function reachServedSchema(store: UpgradedStore): Promise<void> {
   await declare(store);
@@ -111,11 +111,12 @@ const knownTo = (members: readonly Declaration[], newest: number): number => Mat
 
 /** As {@link knownTo} for all but those who were away for long. 0: that is not for this member to decide, or not now. */
 function knownWithoutAbsent(all: readonly Declaration[], absences: Absences, { newest, status }: UpgradedStore): number {
-  const { role, members } = status();
+  const { role, members, external } = status();
   const here = all.filter(({ member }) => !absences.isLong(member));
   const voters = members.filter(({ kind }) => kind === 'voter');
   const knowing = voters.filter(({ id }) => here.some(({ member }) => member === id));
-  return role === 'leader' && knowing.length > voters.length / 2 ? knownTo(here, newest) : 0;
+  const keepsQuorum = external !== undefined || knowing.length > voters.length / 2;
+  return role === 'leader' && keepsQuorum ? knownTo(here, newest) : 0;
 }
 
 /** Since when members are out of reach. */
