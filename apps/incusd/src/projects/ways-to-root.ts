@@ -1,4 +1,4 @@
-import { waysToRoot } from '@incus/api/access/ways-to-root.js';
+import { waysToRoot } from '@incus/api/projects/ways-to-root.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';

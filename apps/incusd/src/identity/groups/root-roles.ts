@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { invalid } from '@incus/base/fault.js';
 import { because } from '@incus/base/refusal.js';
 import type { AuthRole } from '@incus/api/access/auth-group.js';
-import { wayToRoot } from '@incus/api/access/ways-to-root.js';
+import { wayToRoot } from '@incus/api/projects/ways-to-root.js';
 import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 

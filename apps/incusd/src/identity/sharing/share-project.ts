@@ -1,6 +1,6 @@
 /** The keys that a shared project gets, and what in it stands against them. */
 import { Fault, invalid } from '@incus/base/fault.js';
-import { waysToRoot } from '@incus/api/access/ways-to-root.js';
+import { waysToRoot } from '@incus/api/projects/ways-to-root.js';
 import { checkNewLimits, type CountedInstance, type ProjectContents } from '@incus/api/projects/project-limits.js';
 import { checkRestrictions, isRestrictedProject, listed, PROXIES } from '@incus/api/projects/project-restrictions.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';

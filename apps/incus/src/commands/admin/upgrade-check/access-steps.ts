@@ -1,6 +1,6 @@
 /** The upgrade steps that close a way into the server. */
 import { X509Certificate } from 'node:crypto';
-import { wayToRoot } from '@incus/api/access/ways-to-root.js';
+import { wayToRoot } from '@incus/api/projects/ways-to-root.js';
 import { judgeCertificate } from '@incus/client/certificate-verdict.js';
 import type { ServerFacts } from './server-facts.js';
 

@@ -1,8 +1,8 @@
 import { shellCommand } from '@incus/base/shell-command.js';
-import { cleanPath, isRestrictedProject, listed, PROXIES } from '../projects/project-restrictions.js';
+import { cleanPath, isRestrictedProject, listed, PROXIES } from './project-restrictions.js';
 import type { ConfigMap } from '../values/config-map.js';
 import { quote } from '../values/go-text.js';
-import type { AuthRole } from './auth-group.js';
+import type { AuthRole } from '../access/auth-group.js';
 
 /** With `allow`, each of these lets an instance reach the host as root. */
 const WAYS_TO_ROOT: readonly string[] = [
