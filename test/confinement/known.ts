@@ -33,7 +33,7 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     rows: /^size\/btrfs-\w+\/subvolume$/,
     sentence:
-      'On btrfs, a subvolume that a container creates does not count towards the `size` of its disk, unless you [deny subvolumes](../storage/storage.md#sizes-on-btrfs).',
+      'On btrfs, a container outside of a restricted project can create a subvolume, which [does not count](../storage/storage.md#sizes-on-btrfs) towards the `size` of its disk.',
   },
 ];
 

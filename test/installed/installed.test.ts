@@ -72,7 +72,7 @@ describeIf(usable, 'needs root, debootstrap, dpkg-dev and LXC').each(releases)('
     system.install(system.bring(script('test/installed/released.mjs')));
     // The released package of Node has the same file name as ours while the pin is the same.
     system.bring(builtPackages());
-    incus('admin', 'init', '--minimal');
+    incus('admin', 'init', '--auto');
     incus('network', 'set', 'incusbr0', 'ipv4.address=10.112.0.1/24', 'ipv6.address=none');
     incus('image', 'import', '/root/tiny.tar.xz', '--alias', 'tiny');
     incus('launch', 'tiny', 'old');

@@ -84,10 +84,10 @@ power_off() {
 power_on() { in_lab ip link set "$(cable)" master switch0 && systemctl start incusd; }
 cable() { echo "port$(address | cut -d. -f4)-0"; }
 
-# A pool, a bridge, the default profile and the image "debian".
+# minimal_server [FLAG]: a pool, a bridge, the default profile and the image "debian".
 minimal_server() {
   systemctl start incusd
-  incus admin init --minimal
+  incus admin init "${1:---auto}"
   incus image copy images:debian/12 local: --alias debian
 }
 

@@ -24,7 +24,7 @@ const ADD_SWAP =
 const IMPORT_IMAGES = 'incus image import /var/tmp/image.tar.xz --alias busybox; incus image import /var/tmp/debian.tar --alias debian';
 
 /** Runs `incus admin init`, and imports the images `busybox` and `debian`. The latter has systemd, and serves "debian" on port 80. */
-export async function initialize(server: Server, options = '--minimal'): Promise<void> {
+export async function initialize(server: Server, options = '--auto'): Promise<void> {
   const busybox = await networkedBusyboxImage(mkdtempSync(server.emulator.path('busybox-')));
   await server.bring(busybox.metadataPath);
   await server.ok(`incus admin init ${options}; ${IMPORT_IMAGES}`);

@@ -24,10 +24,10 @@ import { describeIf } from '../fixtures/skip.js';
 jest.setTimeout(3_600_000);
 
 const FILES = CORPORA.flatMap(filesOf);
-/** As `docs/access/security.md` recommends, and with the right to publish ports. */
+/** As `docs/access/security.md` recommends, and with the right to publish ports. A disk quota cannot hold in the pool. */
 const TENANT = [
   'restricted=true restricted.images.servers=localhost restricted.devices.proxy=allow',
-  'limits.disk=100GiB limits.memory=32GiB limits.instances=30',
+  'limits.memory=32GiB limits.instances=30',
 ].join(' ');
 const NETWORKS = 'features.networks=true restricted.networks.mesh.subnets=172.16.0.0/12,192.168.0.0/16,10.42.0.0/16';
 

@@ -49,7 +49,7 @@ services:
   beforeAll(async () => {
     registry = await shopRegistry();
     daemon = await TestDaemon.start({ name: 'console-routes', environment: registry.environment });
-    ok('admin init --minimal');
+    ok('admin init --auto');
     ok(`config set core.https_address=127.0.0.1:${await freePort()}`);
     bed = await ConsoleBed.start(daemon);
     admin = await bed.logIn(daemon);

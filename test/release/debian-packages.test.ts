@@ -142,7 +142,7 @@ describeIf(usable, 'needs root and dpkg-dev')('Debian packages', () => {
 
   test('the installed daemon works, also when it is upgraded under its feet', async () => {
     const daemon = await startDaemon();
-    ok('incus', 'admin', 'init', '--minimal');
+    ok('incus', 'admin', 'init', '--auto');
     ok('incus', 'create', '--empty', 'c1');
     ok('incus', 'start', 'c1');
     expect(ok('stat', '-c', '%G %a', '/var/lib/incus/unix.socket')).toBe('incus-admin 660\n');

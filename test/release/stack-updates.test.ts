@@ -1,5 +1,5 @@
 /** Updates of stacks in real containers: fresh root disks, waits, and a restricted project. */
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execFileSync } from 'node:child_process';
 import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
@@ -138,16 +138,31 @@ networks: { default: { ipam: { config: [{ subnet: 10.85.0.0/24 }] } } }`;
 describe('a restricted project with limits', () => {
   beforeAll(() => {
     ok('network create br0 ipv4.address=10.86.0.1/24');
+    ok('storage create sized btrfs size=2GiB');
     const limits = '-c limits.disk=10GiB -c limits.memory=4GiB';
     ok(`project create tenant -c restricted=true -c restricted.images.servers=localhost:${registry.port} ${limits}`);
     project = 'tenant';
-    ok('profile device add default root disk path=/ pool=pool');
+    ok('profile device add default root disk path=/ pool=sized');
     ok('profile device add default eth0 nic network=br0');
   });
 
   afterAll(() => {
     project = 'default';
     daemon.ok(['query', '-X', 'DELETE', '/1.0/projects/tenant?force=1']);
+    ok('storage delete sized');
+  });
+
+  test('gets the subvolumes of an export as directories, which its quota counts', () => {
+    const [volumes, file] = [join(daemon.dir, 'storage-pools/sized/custom'), join(daemon.dir, 'nested.tar')];
+    daemon.ok('storage volume create sized nested size=8MiB'.split(' '));
+    const script = 'btrfs subvolume create outer && btrfs subvolume create outer/inner && echo kept >outer/inner/file';
+    execFileSync('sh', ['-c', script], { cwd: join(volumes, 'default_nested') });
+    daemon.ok(['storage', 'volume', 'export', 'sized', 'nested', file, '--optimized-storage']);
+    daemon.ok('storage volume delete sized nested'.split(' '));
+    ok(`storage volume import sized ${file} nested`);
+    expect(readFileSync(join(volumes, 'tenant_nested/outer/inner/file'), 'utf8')).toBe('kept\n');
+    expect(execFileSync('btrfs', ['subvolume', 'list', volumes], { encoding: 'utf8' })).not.toContain('outer');
+    ok('storage volume delete sized nested');
   });
 
   test('runs one file twice, and each service finds its own neighbour', () => {

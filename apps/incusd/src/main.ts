@@ -50,7 +50,7 @@ import { type MemberPhase, noteOf } from './core/member/presence.js';
 import { ShutdownEvacuation } from './cluster/evacuation/shutdown-evacuation.js';
 import { drain } from './daemon/drain.js';
 import { HttpsListener } from './server/https-listener.js';
-import { COMMIT_CHECKS } from './daemon/commit-checks.js';
+import { commitChecks } from './daemon/commit-checks.js';
 import { limitProjectRows } from '@incus/db/repositories/admission/project-rows.js';
 import { existsSync } from '@incus/drivers/host/lanes/blocking.js';
 import { writeFile } from '@incus/drivers/host/lanes/files.js';
@@ -174,7 +174,7 @@ async function runDaemon(given: Flags): Promise<void> {
     const former = formerHere(local, storedFormerNodes(paths.database));
     const opened = await logs.open(local.logPlace(), knownHere(local, storedPeers(paths.database)), former);
     const { cluster } = opened.identity;
-    const about = { location: memberName, note: noteOf('starting'), checks: COMMIT_CHECKS, quota: limitProjectRows() };
+    const about = { location: memberName, note: noteOf('starting'), checks: commitChecks(settings), quota: limitProjectRows() };
     return Store.open({ path: paths.database, log: opened.log, cluster, nowMs: clock.nowMs(), ...about, ...told(lifecycle, log) });
   };
   const store = await reserve.opening(openStore).catch(async (error: unknown) => {

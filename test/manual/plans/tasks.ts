@@ -64,7 +64,7 @@ export const TASK_PLANS: Readonly<Record<string, Plan>> = {
     ],
   },
   'docs/tasks/share-a-project.md': {
-    setup: 'minimal_server; incus config set core.https_address=$(address):8443',
+    setup: 'minimal_server --minimal; incus config set core.https_address=$(address):8443',
     steps: [
       { at: 'incus project share', after: 'test "$(incus project list -f csv | wc -l)" = 1' },
       {

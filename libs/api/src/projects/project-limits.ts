@@ -79,7 +79,11 @@ const sumsOf = (config: ConfigMap): string[] =>
     .map(([key]) => key)
     .sort();
 
-export const hasDiskLimit = (config: ConfigMap, pool: string): boolean => Boolean(config['limits.disk'] || config[`${POOL_PREFIX}${pool}`]);
+/** A key that limits the project's space in the pool. */
+export const diskLimitKey = (config: ConfigMap, pool: string): string | undefined =>
+  ['limits.disk', `${POOL_PREFIX}${pool}`].find((key) => Boolean(config[key]));
+
+export const hasDiskLimit = (config: ConfigMap, pool: string): boolean => diskLimitKey(config, pool) !== undefined;
 
 export const hasCountLimits = (config: ConfigMap): boolean =>
   ['limits.instances', 'limits.containers', 'limits.virtual-machines'].some((key) => Boolean(config[key]));

@@ -29,9 +29,10 @@ const NAMES = Object.keys(FIELDS) as FieldName[];
 export function ShareProject({ project }: { readonly project?: string }): ReactNode {
   const [typedProject, setProject] = useState(project ?? '');
   const [name, setName] = useState('');
+  const [pool, setPool] = useState('');
   const [values, setValues] = useState<Partial<Record<FieldName, string>>>({});
   const config = withoutEmpty(Object.fromEntries(NAMES.map((one) => [FIELDS[one].key, values[one]?.trim()])));
-  const post: SharesPost = { project: typedProject.trim(), name: name.trim(), config, pool: '', network: '' };
+  const post: SharesPost = { project: typedProject.trim(), name: name.trim(), config, pool: pool.trim(), network: '' };
   const asked = useSettled(post.project && post.name && JSON.stringify(post), 400);
   const plan = useQuery({
     queryKey: ['plans', URL, asked],
@@ -47,7 +48,7 @@ export function ShareProject({ project }: { readonly project?: string }): ReactN
       onChange={(value) => setValues({ ...values, [one]: value })}
     />
   );
-  const flags = NAMES.map((one) => flag(one, config[FIELDS[one].key]));
+  const flags = [...NAMES.map((one) => flag(one, config[FIELDS[one].key])), flag('storage', post.pool)];
   return (
     <FormDialog
       title={project === undefined ? 'Share a project' : `Share ${project}`}
@@ -80,11 +81,12 @@ export function ShareProject({ project }: { readonly project?: string }): ReactN
         {field('instances')}
         {field('cpu')}
         {field('memory')}
-        {field('disk')}
+        {field('disk', 'A size, or none.')}
       </div>
       <div className="field-row">
         {field('domain', 'Such as team.example.com, separated by commas.')}
         {field('repository', 'Separated by commas.')}
+        <TextField label="Storage pool" value={pool} onChange={setPool} />
       </div>
       <p className="hint">An empty field keeps the value of the project, or gets the default in the plan.</p>
       {plan.isLoading && <Loading />}

@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { existsSync, statfsSync } from 'node:fs';
 import type { InitNetworksProjectPost, InitPreseed } from '@incus/api/server/init.js';
 import type { Network } from '@incus/api/networks/network.js';
 import type { Profile } from '@incus/api/projects/profile.js';
@@ -12,12 +12,14 @@ import type { InitFlags } from './init-flags.js';
 import { backingFileSystem, storageDrivers, varPath } from './local-daemon.js';
 import { HTTPS_PORT } from './network-address.js';
 import { ifFound } from '../../cli/if-found.js';
+import { printWarning } from '../../output/stdio.js';
 
 type NewNetwork = Readonly<Record<'name' | 'type', string>>;
 type Devices = Record<string, Record<string, string>>;
 
 /**
  * What `--auto` and `--minimal` set up: a storage pool, a bridge and both in the default profile, where absent.
+ * `--minimal` creates its pool at once.
  * @param kind Of the network, in place of the bridge.
  */
 export async function preseedOfFlags(client: IncusClient, server: Server, flags: InitFlags, kind?: NewNetwork): Promise<InitPreseed> {
@@ -32,7 +34,7 @@ export async function preseedOfFlags(client: IncusClient, server: Server, flags:
     flags['storage-pool'] !== '';
   if (pools.length > 0 && askedForStorage) throw new Error('Storage has already been configured');
   const devices: Devices = {};
-  const pool = pools.length === 0 ? poolOfFlags(server, flags) : undefined;
+  const pool = pools.length === 0 ? await firstPool(client, server, flags) : undefined;
   if (pool !== undefined) devices['root'] = { type: 'disk', path: '/', pool: pool.name };
   const network = (await needsNetwork(client)) ? newNetwork(kind ?? freeBridge()) : undefined;
   if (network !== undefined) devices['eth0'] = { type: 'nic', network: network.name, name: 'eth0' };
@@ -73,6 +75,28 @@ function checkStorageFlags(server: Server, flags: InitFlags): void {
     throw new Error("None of --storage-pool, --storage-create-device or --storage-create-loop may be used with the 'dir' backend");
   }
   if (loop !== -1 && device !== '') throw new Error('Only one of --storage-create-device or --storage-create-loop can be specified');
+}
+
+async function firstPool(client: IncusClient, server: Server, flags: InitFlags): Promise<StoragePoolsPost> {
+  const pool = poolOfFlags(server, flags);
+  if (!flags.minimal || pool.driver !== 'dir' || !storageDrivers(server, 'local').includes('btrfs')) return pool;
+  // Only an attempt shows whether the daemon has loop devices and may mount btrfs.
+  try {
+    await client.post('/1.0/storage-pools', poolPost(pool.name, 'btrfs', { size: loopSize(statfsSync(varPath())) }));
+    return poolPost(pool.name, 'btrfs', {});
+  } catch (error) {
+    printWarning(`The storage pool is a directory, which does not enforce sizes. A btrfs pool failed: ${messageOf(error)}`);
+    return pool;
+  }
+}
+
+const LOOP_GIB_MIN = 5;
+
+/** The file takes space only as it fills. A quarter of what is free stays for the database, images and logs. */
+function loopSize({ bavail, bsize }: Record<'bavail' | 'bsize', number>): string {
+  const gib = Math.floor((bavail * bsize * 0.75) / 1024 ** 3);
+  if (gib < LOOP_GIB_MIN) throw new Error(`The disk has no room for ${LOOP_GIB_MIN} GiB`);
+  return `${gib}GiB`;
 }
 
 function poolOfFlags(server: Server, flags: InitFlags): StoragePoolsPost {

@@ -67,6 +67,8 @@ export interface Settings {
   readonly fake: boolean;
   /** With `fake`: also a driver `cephfs`, whose `source` is a directory of this host. */
   readonly fakesCephfs?: boolean;
+  /** With `fake`: its only driver, `dir`, counts as one that enforces sizes. */
+  readonly fakesSizes?: boolean;
   /** Served at /ui/. */
   readonly webInterface: Pages;
   /** Served at /documentation/. */
@@ -148,6 +150,7 @@ export function readSettings(flags: Flags, environment: Readonly<Record<string, 
     debug: flags.debug ?? false,
     fake: isFake,
     ...(environment['INCUS_FAKE_CEPHFS'] === '1' ? { fakesCephfs: true } : {}),
+    ...(isFake && environment['INCUS_FAKE_SIZES'] !== '0' ? { fakesSizes: true } : {}),
     webInterface: pagesOf(environment['INCUS_UI'], join(home, 'apps/console/dist/site')),
     documentation: pagesOf(environment['INCUS_DOCUMENTATION'], join(home, 'apps/incusd/dist/manual')),
     agentPath: environment['INCUS_AGENT_PATH'] ? resolve(environment['INCUS_AGENT_PATH']) : '',

@@ -9,7 +9,7 @@ import { findProject } from '@incus/db/repositories/projects/projects.repository
 import type { View } from '@incus/db/store/store.js';
 import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { checkUserName } from '../identity-name.js';
-import { planProfile, poolNotes, type ProfileContent } from './share-profile.js';
+import { planProfile, type ProfileContent, unheldQuotaText } from './share-profile.js';
 import { planProject, projectNotes } from './share-project.js';
 import { checkPerson, isGranted } from './share-role.js';
 
@@ -26,6 +26,13 @@ export interface ShareChanges {
   readonly addsRole: boolean;
 }
 
+export interface PlannedShare {
+  readonly changes: ShareChanges;
+  readonly shown: SharePlan;
+  /** Why the disk quota cannot hold. */
+  readonly unheldQuota: string | undefined;
+}
+
 const assignments = (keys: ConfigMap): string[] => Object.entries(keys).map(([key, value]) => `${key}=${value}`);
 
 /** The lines of the plan for the usual keys, unless they are unset or blocked. */
@@ -40,7 +47,7 @@ const KEY_TEXTS: Readonly<Record<string, (value: string) => string>> = {
 };
 
 /** It changes nothing. @throws Fault `invalid`, `not-found`, `conflict` */
-export function planShare(view: View, post: SharesPost): { readonly changes: ShareChanges; readonly shown: SharePlan } {
+export function planShare(view: View, post: SharesPost): PlannedShare {
   checkUserName(post.name);
   if (post.project === DEFAULT_PROJECT)
     throw invalid('The project "default" cannot be shared, because other projects use its networks and images. Name a new project');
@@ -58,10 +65,10 @@ export function planShare(view: View, post: SharesPost): { readonly changes: Sha
   const login = `Let user/${post.name} stay logged in, and have clients and recovery codes`;
   const shown = {
     changes: [...textsOf(post, changes), ...(isNew ? [login] : [])],
-    notes: [...checkPerson(view, post), ...notes, ...poolNotes(view, profile.after), ...projectNotes(config)],
+    notes: [...checkPerson(view, post), ...notes, ...projectNotes(config)],
     is_new: isNew,
   };
-  return { changes, shown };
+  return { changes, shown, unheldQuota: unheldQuotaText(view, config, profile.after) };
 }
 
 function textsOf({ project, name }: SharesPost, { keys, profile, addsRole }: ShareChanges): string[] {

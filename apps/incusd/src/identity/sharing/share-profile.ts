@@ -9,10 +9,10 @@ import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
 import { hasNetwork } from '@incus/db/repositories/networks/networks.repository.js';
 import { getProfileDefinition, profileExists, profileUserIds } from '@incus/db/repositories/projects/profiles.repository.js';
-import { findStoragePool, membersWithPool, storagePoolNames } from '@incus/db/repositories/storage/storage-pools.repository.js';
+import { storagePoolNames } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { DEFAULT_PROJECT } from '../../core/access/caller.js';
-import { drawbacksOf, POOL_ADVICE } from '../../storage/pools/pool-drawbacks.js';
+import { ignoredSizesText, unheldQuota } from '../../storage/pools/enforced-sizes.js';
 
 export const PROFILE = 'default';
 
@@ -50,13 +50,13 @@ export function planProfile(view: View, post: SharesPost, project: ConfigMap): P
   };
 }
 
-/** In a pool that ignores sizes, a colleague can fill the disk whatever the quota says. */
-export function poolNotes(view: View, profile: ProfileContent): string[] {
-  const name = rootOf(profile)?.[1]['pool'] ?? '';
-  const [member] = membersWithPool(view, name);
-  const pool = member === undefined ? undefined : findStoragePool(view, member, name);
-  const drawback = pool && drawbacksOf(pool).size;
-  return drawback === undefined ? [] : [`${drawback}. ${POOL_ADVICE}`];
+/** In a pool that ignores sizes, a colleague could fill the disk whatever the quota says. @returns The refusal. */
+export function unheldQuotaText(view: View, project: ConfigMap, profile: ProfileContent): string | undefined {
+  const pool = rootOf(profile)?.[1]['pool'] ?? '';
+  const key = unheldQuota(view, project, pool);
+  if (key === undefined) return undefined;
+  const without = key === 'limits.disk' ? '--disk none' : `--config ${key}=`;
+  return `The disk quota cannot hold: ${ignoredSizesText(pool)}. Name a btrfs, zfs or lvm pool with --storage ("incus storage create sized btrfs" makes one), or let the colleague fill the disk with ${without}`;
 }
 
 /** A change of the profile would change its instances too. */

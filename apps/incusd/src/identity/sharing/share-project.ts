@@ -35,7 +35,7 @@ export interface ProjectChange {
 export function planProject(view: View, project: ProjectRecord | undefined, asked: ConfigMap): ProjectChange {
   if (!isTrue(asked['restricted'] ?? 'true')) throw invalid('A shared project is always restricted. Leave out the key "restricted"');
   const before = project?.config ?? withInitialFeatures({});
-  const config = withoutEmpty({ ...defaultsOf(view, project), ...before, ...asked, restricted: 'true' });
+  const config = withoutEmpty({ ...defaultsOf(view, project), ...before, ...asked, ...noDiskQuota(asked), restricted: 'true' });
   const changed = Object.keys({ ...before, ...config }).filter((key) => before[key] !== config[key]);
   if (!isTrue(config['features.profiles'])) throw invalid('A shared project needs profiles of its own: features.profiles=true');
   validateChanges(config, before, (keys) => checkProjectConfig(keys, storagePoolNames(view)));
@@ -48,6 +48,9 @@ export function planProject(view: View, project: ProjectRecord | undefined, aske
   if (project !== undefined) requireFitting({ ...projectContents(view, project.name), project: { ...project, config } }, changed);
   return { keys: Object.fromEntries(changed.sort().map((key) => [key, config[key] ?? ''])), config };
 }
+
+/** A form cannot tell an empty field from an empty value. */
+const noDiskQuota = (asked: ConfigMap): ConfigMap => (asked['limits.disk'] === 'none' ? { 'limits.disk': '' } : {});
 
 /** A project that is restricted already keeps the grants that it has. */
 function defaultsOf(view: View, project: ProjectRecord | undefined): ConfigMap {

@@ -12,6 +12,7 @@ import {
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { type Caller, DEFAULT_PROJECT } from '../../core/access/caller.js';
+import { Settings } from '../../core/config/settings.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { StoreOf } from '../../core/store.port.js';
 import { isOperatorOf } from '../../projects/project-operators.js';
@@ -31,6 +32,7 @@ export class SharesService {
     @Inject(StackOperations) private readonly runs: StackOperations,
     @Inject(ShareWorkflow) private readonly workflow: ShareWorkflow,
     @Inject(AuthGroupsService) private readonly groups: AuthGroupsService,
+    @Settings private readonly settings: Settings,
   ) {}
 
   list({ project }: Caller): Promise<Share[]> {
@@ -48,7 +50,8 @@ export class SharesService {
 
   /** @throws Fault `invalid`, `not-found`, `conflict` */
   async plan(post: SharesPost): Promise<SharePlan> {
-    const { shown } = await this.store.read((view) => planShare(view, post));
+    const { shown, unheldQuota } = await this.store.read((view) => planShare(view, post));
+    if (unheldQuota !== undefined && !this.settings.fakesSizes) throw invalid(unheldQuota);
     if (this.https.address === undefined)
       throw invalid(
         'The colleague could not log in: the server does not listen on the network. Run: incus config set core.https_address=:8443',

@@ -52,11 +52,6 @@ test('without core.https_address the error names the command that sets it', asyn
   address = await slice.listen();
 });
 
-test('the plan says that a dir pool does not enforce the quota of disk space', async () => {
-  const { notes } = (await plan({ project: 'team', name: 'ann' })).metadata as SharePlan;
-  expect(notes).toContainEqual(expect.stringContaining('Pool pool (dir) does not enforce the size'));
-});
-
 test('a new project is restricted and usable, and a second run changes only what is asked', async () => {
   const post = { project: 'team', name: 'ann', config: { 'limits.memory': '2GiB', 'limits.cpu': '4' } };
   expect((await plan(post)).metadata).toMatchObject({ is_new: true, changes: expect.arrayContaining(['Create project "team"']) });

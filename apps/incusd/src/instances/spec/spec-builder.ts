@@ -15,6 +15,7 @@ import { hasGuestApi } from '../core/security-keys.js';
 import { InstanceDevices } from '../devices/instance-devices.js';
 import { IdMaps } from '../id-maps/id-maps.js';
 import { bareSpec } from './bare-spec.js';
+import { withoutSubvolumes } from './denied-subvolumes.js';
 
 /** Turns the configuration of an instance into the spec for its driver. */
 @Injectable()
@@ -53,7 +54,8 @@ export class SpecBuilder {
    * @throws Fault naming the device
    */
   async complete(instance: InstanceRecord, leaseEpoch = '', applied?: InstanceSpec): Promise<InstanceSpec> {
-    const spec = await this.devices.render(this.withServerSettings(this.withGuestApi(this.bare(instance))), instance, applied);
+    const bare = this.withProjectRules(this.bare(instance), instance.project);
+    const spec = await this.devices.render(this.withServerSettings(this.withGuestApi(bare)), instance, applied);
     return { ...spec, leaseEpoch: this.isLeased(instance) ? leaseEpoch : undefined };
   }
 
@@ -65,6 +67,11 @@ export class SpecBuilder {
   private bare(instance: InstanceRecord): InstanceSpec {
     const idmap = this.idMaps.of(instance.type, instance.expandedConfig);
     return bareSpec(instance, this.volumes.path(rootVolumeOf(instance)), idmap);
+  }
+
+  private withProjectRules(spec: InstanceSpec, project: string): InstanceSpec {
+    if (spec.type !== 'container') return spec;
+    return { ...spec, config: this.store.readNow((view) => withoutSubvolumes(view, project, spec.config)) };
   }
 
   private withServerSettings(spec: InstanceSpec): InstanceSpec {

@@ -1,6 +1,7 @@
 import { dirname, join } from 'node:path';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
+import { TRANSFER } from '../../host/programs/process.js';
 import { run, runOk } from '../programs/programs.js';
 import type { ContentCheck } from '../layout/content-check.js';
 import type { PoolSpec, VolumeRef, VolumeSpec } from '../contract/specs.js';
@@ -124,7 +125,9 @@ export async function receiveInto(
     await createSubvolume(received);
     await mkdir(built, { mode: 0o700 });
     const admit = (root: string): Promise<void> => receiver.check.admit(pool, volume, root, 'outside');
-    const trees = await receiveAll(volume, { snapshots, header, received, built, admit }, fetch);
+    // A size does not count what is in a nested subvolume, so a restricted project gets it as a directory.
+    const flatten = pool.deviceNodes?.areAllowed(volume) === false ? copyingWith(receiver.sidecar) : undefined;
+    const trees = await receiveAll(volume, { snapshots, header, received, built, admit, flatten }, fetch);
     const main = trees.get('') ?? '';
     await closeVolume(main, volume);
     await receiver.prepare(main);
@@ -147,6 +150,15 @@ export async function receiveInto(
     await removeSubvolume(built, trash);
   }
 }
+
+type Copy = (subvolume: string, place: string) => Promise<void>;
+
+const copyingWith =
+  (sidecar: string): Copy =>
+  async (subvolume, place) => {
+    await mkdir(place, { mode: 0o700 });
+    await runOk(writingOnlyIn(sidecar, place, ['cp', '--archive', '--reflink=auto', '--no-target-directory', subvolume, place]), TRANSFER);
+  };
 
 /** Very old backups have no header: theirs hold no nested subvolumes. */
 async function readHeader(volume: VolumeSpec, { folder, snapshots }: ReceiveRequest): Promise<StreamedSubvolume[]> {
@@ -184,10 +196,11 @@ async function receiveAll(
     readonly received: string;
     readonly built: string;
     readonly admit: (root: string) => Promise<void>;
+    readonly flatten: Copy | undefined;
   },
   fetch: Fetch,
 ): Promise<ReadonlyMap<string, string>> {
-  const { snapshots, header, received, built, admit } = what;
+  const { snapshots, header, received, built, admit, flatten } = what;
   const trees = new Map<string, string>();
   let count = 0;
   for (const snapshot of [...snapshots, '']) {
@@ -198,6 +211,10 @@ async function receiveAll(
       const place = subvolume.path === '/' ? root : await clearPlace(root, subvolume.path.slice(1));
       if (place === undefined || (subvolume.path !== '/' && (await isSubvolume(place))))
         throw invalid(`There is no place for ${JSON.stringify(subvolume.path)}`);
+      if (flatten !== undefined && subvolume.path !== '/') {
+        await flatten(one, place);
+        continue;
+      }
       await snapshotSubvolume(one, place);
       if (subvolume.readonly && subvolume.path !== '/') sealed.push(place);
     }

@@ -7,6 +7,7 @@ import type { Instance } from '@incus/api/instances/instance.js';
 import type { NotificationTarget } from '@incus/api/cluster/notification-target.js';
 import type { Project } from '@incus/api/projects/project.js';
 import type { Operation } from '@incus/api/server/operation.js';
+import type { StoragePool } from '@incus/api/storage/storage-pool.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 
@@ -22,6 +23,7 @@ export interface ServerFacts {
   readonly members: UpgradeState['members'];
   readonly config: ConfigMap;
   readonly instances: readonly Instance[];
+  readonly pools: readonly StoragePool[];
   readonly routes: readonly Route[];
   readonly health: Pick<HealthReport, 'findings' | 'notes'>;
   readonly notificationTargets: readonly NotificationTarget[];
@@ -48,6 +50,7 @@ export async function readServerFacts(client: IncusClient): Promise<ServerFacts>
     members,
     config: config ?? {},
     instances: await read('instance_all_projects', '/1.0/instances?recursion=1&all-projects=true', []),
+    pools: (await client.get<StoragePool[]>('/1.0/storage-pools?recursion=1')).value,
     routes: await read(ROUTES_EXTENSION, '/1.0/x-routes?recursion=1&all-projects=true', []),
     health: await read('x_health', '/1.0/x-health', { findings: [] }),
     notificationTargets: await read('x_notifications', '/1.0/x-notification-targets?recursion=1', []),

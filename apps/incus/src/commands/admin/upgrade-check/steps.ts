@@ -8,6 +8,7 @@ import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import type { REMOVED_SETTINGS } from '@incus/api/values/removed-keys.js';
 import { endlessTokens, openSso, refusedCertificates, restrictedClients, rootRoles } from './access-steps.js';
 import { PREVIOUS, type ServerFacts } from './server-facts.js';
+import { containersWithSubvolumes, unlimitedContainers } from './size-steps.js';
 
 export interface UpgradeStep {
   readonly title: string;
@@ -118,6 +119,16 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     find: ({ instances }) => disksOf(instances, ({ path = '' }) => /^\/*(proc\/+(\d+|self|thread-self|net)|dev\/+fd)\//.test(path)),
   },
   { title: 'A job returns no hooks or settings of git', action: 'Let a job that must return a whole repository pack it.' },
+  {
+    title: "A tenant's disk quota must hold",
+    action: 'Move them to a pool that enforces sizes, or unset the disk quota of their project.',
+    find: (facts) => unlimitedContainers(facts).map(nameOf),
+  },
+  {
+    title: 'Tenants cannot create btrfs subvolumes',
+    action: 'Restart them after the upgrade.',
+    find: (facts) => containersWithSubvolumes(facts).map(nameOf),
+  },
   {
     title: 'Private names refuse public visitors',
     action: 'Give the option allow=any to each route that must stay open.',
