@@ -21,7 +21,7 @@ const APP = 'echo Kuma >/app/data/index.html; exec httpd -f -p 3001 -h /app/data
 export async function writeImageServer(dir: string, machine: VmFiles): Promise<void> {
   await networkedBusyboxImage(dir);
   execFileSync('sh', ['-ec', PACK], { cwd: dir });
-  writeFileSync(join(dir, 'app.tar'), savedImage('louislam/uptime-kuma:1', { Cmd: ['/serve'] }, [script('serve', APP)]));
+  writeFileSync(join(dir, 'app.tar'), savedImage('louislam/uptime-kuma:2', { Cmd: ['/serve'] }, [script('serve', APP)]));
   copyFileSync(machine.rootfs, join(dir, 'disk.qcow2'));
   const hash = (...paths: readonly string[]): string =>
     paths.reduce((sum, path) => sum.update(readFileSync(join(dir, path))), createHash('sha256')).digest('hex');

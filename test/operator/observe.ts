@@ -116,9 +116,6 @@ function appliedPlaceOf(project: string, mark = ''): Hints['appliedAs'] {
   return pool !== undefined && name !== undefined && mark.startsWith(`${project}/`) ? { pool, name } : undefined;
 }
 
-const keepsRoutes = ({ config, snapshots }: ListedInstance): boolean =>
-  !config[APPLY_KEYS.set] && (snapshots ?? []).every((one) => routesOf(one.config).length === 0);
-
 function instanceOf(listed: ListedInstance, world: World, markers: Markers): Instance {
   const { project, name, type, location: member, status } = listed;
   const pool = Object.values(listed.expanded_devices).find(({ path }) => path === '/')?.['pool'] ?? NOTHING;
@@ -147,6 +144,6 @@ function instanceOf(listed: ListedInstance, world: World, markers: Markers): Ins
     routes: routesOf(listed.config).map(routeName).sort().join(),
     ...contentOf(listed, markers.read(place)),
     snapshots,
-    hints: { ...hintsOf(listed, `/instances/${name}`), keepsRoutes: keepsRoutes(listed), unfitDisks },
+    hints: { ...hintsOf(listed, `/instances/${name}`), unfitDisks },
   };
 }

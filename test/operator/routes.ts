@@ -39,6 +39,7 @@ export const ROUTES_WITHOUT_STEP: Readonly<Record<string, readonly string[]>> = 
   'A cluster refuses them': ['POST /1.0/networks/{name}', 'POST /1.0/x-host/reboot'],
   'They change no instance, volume or network': [
     'POST /1.0/x-verify',
+    'DELETE /1.0/x-route-locks',
     'POST /1.0/x-plans/*',
     'POST /1.0/*/x-plan',
     'DELETE /1.0/x-reboot',

@@ -44,8 +44,6 @@ export interface Hints {
   replicas?: string | undefined;
   /** The members whose replica is complete. */
   completeReplicas?: string[];
-  /** No restore of one of its snapshots can change its routes. */
-  keepsRoutes?: boolean;
   /** By snapshot: the disks whose source now names a volume of a different content type. A restore does not attach it. */
   unfitDisks?: Record<string, string[]>;
   /** Of a bucket. */

@@ -115,7 +115,7 @@ services:
     await admin.sees('Allowed visitors');
     await admin.click('Add user');
     await admin.fill('User', 'ann');
-    await admin.fill('Password', 'open sesame');
+    await admin.fill('Password', 'open sesame now');
     await admin.fill('Allowed visitors', '127.0.0.0/8, nowhere');
     await expect(admin.submit()).rejects.toThrow('is not an address');
     await admin.fill('Allowed visitors', '127.0.0.0/8');
@@ -127,7 +127,7 @@ services:
     expect(hash).toMatch(/^ann:\{SSHA256\}/);
     expect(sent.join()).not.toContain('sesame');
     await answers(401, 'shop.localhost');
-    await answers(200, 'shop.localhost', { auth: 'ann:open sesame' });
+    await answers(200, 'shop.localhost', { auth: 'ann:open sesame now' });
     await admin.sees(/^Password$/);
 
     await admin.click('Edit shop.localhost');

@@ -35,27 +35,28 @@ beforeAll(async () => {
 afterAll(() => site.mesh.dispose().finally(() => nas.close()));
 
 test('a password holds on both servers once the command has ended, is stored as a hash, and outlasts other changes', async () => {
-  await site.incus('route add web web.lan --password ann:hunter2');
-  expect([await statuses('web.lan'), await statuses('web.lan', 'ann:hunter2')]).toEqual([
+  await site.incus('route add web web.lan --password ann:hunter2-and-more');
+  expect([await statuses('web.lan'), await statuses('web.lan', 'ann:hunter2-and-more')]).toEqual([
     [401, 401],
     [200, 200],
   ]);
   await site.incus(`route add web web.lan --allow ${CLIENT} --headers X-Test:1`);
   await site.incus('move web --target m2 --stateless');
-  await until(async () => String(await statuses('web.lan', 'ann:hunter2')) === '200,200', 20_000, 'the moved instance');
+  await until(async () => String(await statuses('web.lan', 'ann:hunter2-and-more')) === '200,200', 20_000, 'the moved instance');
   expect(await statuses('web.lan')).toEqual([401, 401]);
   expect(await site.incus('config show web')).not.toContain('hunter2');
   expect(await site.incus('route list -f csv -c no')).toBe(`web.lan,"allow=${CLIENT}\npassword=ann\nheaders"\n`);
 });
 
-test('an instance that joins the route gets its locks, and a path below it is told that it has none', async () => {
+test('an instance that joins the route has its lock, and so has a path below it', async () => {
   await site.incus('init app next');
   await site.incus('route add next web.lan --no-wait');
-  expect(await site.incus('config get next ingress.routes.web.lan.password')).toMatch(/^ann:\{SSHA256\}/);
+  expect((await routeOf('web.lan'))?.options?.password).toBe('ann');
   await site.incus('delete next');
-  const { stderr } = site.mesh.pair.member('m1').incus(['route', 'add', 'web', 'web.lan/open'], { client: 'ours' });
-  expect(stderr).toContain('web.lan has --password, and this route has not');
-  await site.incus('route remove web web.lan/open');
+  const { stderr } = site.mesh.pair.member('m1').incus(['route', 'add', 'web', 'web.lan/below'], { client: 'ours' });
+  expect(stderr).toContain('It has the lock of web.lan');
+  expect(await statuses('web.lan/below')).toEqual([401, 401]);
+  await site.incus('route remove web web.lan/below');
 });
 
 test('the check sends a request through each server, past the locks', async () => {

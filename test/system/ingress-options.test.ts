@@ -66,6 +66,16 @@ describe.each([
     expect(await Promise.all(statuses)).toEqual([200, 200, 403, 403]);
   });
 
+  test('a request that a proxy has forwarded is not private, unless a list names that proxy', async () => {
+    const forwarded = { ...from('127.0.76.5'), headers: { 'x-forwarded-for': '203.0.113.9' } };
+    const statuses: number[][] = [];
+    for (const visitors of ['private', 'local', ['127.0.76.0/24'], ['127.0.76.5'], 'any'] as const) {
+      await serve({ visitors });
+      statuses.push([await statusOf('/', from('127.0.76.5')), await statusOf('/', forwarded)]);
+    }
+    expect(statuses.join(' ')).toBe('200,403 200,403 200,403 200,200 200,200');
+  });
+
   test('a password is asked for, and the backend does not get it', async () => {
     await serve({ users: [ANN], headers: [['x-own', '1']] });
     expect(await bed.visit(`https://${HOST}/`)).toMatchObject({
@@ -306,20 +316,23 @@ test('behind a trusted proxy the visitor is the last address that is not trusted
   const asked = [
     ['lan', '203.0.113.9'],
     ['lan', '10.0.0.1'],
+    ['lan', '10.0.0.1, 10.9.0.1'],
+    ['lan', '203.0.113.9, 10.0.0.1'],
     ['here', '10.0.0.1'],
     ['here', '127.0.0.1'],
   ];
   const answers = await Promise.all(asked.map(([name, chain = '']) => through(`${name}.site.test`, chain)));
-  expect(answers.map(({ status }) => status)).toEqual([403, 200, 403, 200]);
+  expect(answers.map(({ status }) => status)).toEqual([403, 200, 200, 403, 403, 200]);
 });
 
 test('a trusted proxy can name the visitor by the PROXY protocol, also for the shortcut of a private name', async () => {
   home.settings = { trustedProxies: [FRONT], proxyProtocol: true };
   await serve({}, { name: 'lan.site.test', visitors: 'private' });
   const through = async (host: string, visitor: string) => {
+    const headers = visitor === '10.0.0.1' ? {} : { 'x-forwarded-for': '10.0.0.1' };
     const socket = connect({ host: home.address, port: 443, localAddress: FRONT });
     await new Promise((resolve) => socket.write(`PROXY TCP4 ${visitor} ${home.address} 1 443\r\n`, resolve));
-    return home.visit(`https://${host}/`, { socket, headers: { 'x-forwarded-for': '10.0.0.1' } } as RequestOptions);
+    return home.visit(`https://${host}/`, { socket, headers } as RequestOptions);
   };
   expect(seenIn((await through(HOST, '203.0.113.9')).text).headers['x-forwarded-for']).toBe('203.0.113.9');
   expect([(await through('lan.site.test', '203.0.113.9')).status, (await through('lan.site.test', '10.0.0.1')).status]).toEqual([403, 200]);

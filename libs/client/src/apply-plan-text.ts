@@ -47,9 +47,21 @@ function changeText(change: ApplyChange, isStack: boolean): string {
   return [remarks.length === 0 ? heading : `${heading} (${remarks.join('; ')})`, ...lines].join('\n');
 }
 
+/** One line, or none. */
+export function publicText(routes: ApplyPlan['routes'] = []): string[] {
+  const urls = new Set(routes.filter((route) => route.becomes_public).map(({ url }) => url));
+  return urls.size === 0 ? [] : [`Becomes public, without a password: ${[...urls].join(', ')}`];
+}
+
 export function planText({ changes, unchanged, routes = [] }: ApplyPlan, isStack: boolean): string {
   const count = (action: ApplyChange['action']): string => `${changes.filter((change) => change.action === action).length} to ${action}`;
   const summary = changes.length === 0 ? 'No changes' : `Plan: ${count('create')}, ${count('update')}, ${count('delete')}`;
   const urls = routes.map(({ url, instance, port }) => `Route: ${url} -> ${withPort(instance, port)}`);
-  return [...changes.map((change) => changeText(change, isStack)), ...urls, `${summary}, ${unchanged} unchanged`, ''].join('\n');
+  return [
+    ...changes.map((change) => changeText(change, isStack)),
+    ...urls,
+    ...publicText(routes),
+    `${summary}, ${unchanged} unchanged`,
+    '',
+  ].join('\n');
 }

@@ -48,6 +48,7 @@ export type { EgressReport } from './resources/instance-egress.js';
 export type { Profile } from '@incus/api/projects/profile.js';
 export type { Project } from '@incus/api/projects/project.js';
 export type { Route, RouteBackend, RouteCheck, RouteLogEntry, RouteStatus } from '@incus/api/ingress/route.js';
+export type { KeptRouteLock } from '@incus/api/ingress/route-locks.js';
 export type { RouteOptions } from '@incus/api/ingress/route-options.js';
 export type { RouteCertificate, RouteCertificateSource, RouteCertificatesPost } from '@incus/api/ingress/route-certificate.js';
 export type { Server } from '@incus/api/server/server.js';

@@ -6,7 +6,8 @@ const IMPORT_APP = 'incus image import $IMAGES/app.tar';
 const OWN_ADDRESS = { '0.0.0.0': 'address' };
 /** The cluster's own CA stands in for Let's Encrypt. */
 const APP_ANSWERS = `incus route ca >ca.crt; echo "cacert $PWD/ca.crt" >~/.curlrc
-  eventually 'curl -sm 2 https://status.example.com | has Kuma'`;
+  eventually 'curl -sm 2 -u "admin:$(cut -d= -f2 .env)" https://status.example.com | has Kuma'
+  curl -sm 2 https://status.example.com | has 'needs a password'`;
 
 /** A router with DHCP on the switch of `eth1`, and on that of `eth2`, which is the port of the server's bridge. */
 const TWO_LANS = `machine router

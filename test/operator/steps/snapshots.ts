@@ -1,7 +1,6 @@
 /** Snapshots of instances and of custom volumes. */
 import { countsAsMounted, dependentsOf, isBroken, isDependent, isMounted } from '../relations.js';
 import {
-  ANY,
   add,
   get,
   type Instance,
@@ -57,7 +56,6 @@ export function restoreInstance(place: Place, name: string): Step {
         else volume.marker = get(volume.snapshots, name);
       }
       Object.assign(instance, snapshot);
-      if (instance.hints.keepsRoutes !== true) instance.routes = ANY;
       if (isBroken(snapshot)) instance.status = 'Stopped';
     },
     mayFail: (world) => ({

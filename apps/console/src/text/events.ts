@@ -39,6 +39,7 @@ const SUBJECTS: Readonly<Record<LifecycleSubject, string>> = {
   profile: 'Profile %',
   project: 'Project %',
   'route-certificate': 'A certificate of routes',
+  'route-lock': 'The lock of a former route',
   'storage-bucket': 'Bucket %',
   'storage-bucket-backup': 'Export %',
   'storage-bucket-key': 'Bucket key %',

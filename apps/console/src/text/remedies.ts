@@ -20,7 +20,7 @@ const NEEDS: readonly (readonly [path: RegExp, type: string, entitlement: string
   [/^instances\/[^/]+\/state$/, 'instance', 'can_update_state'],
   [/^instances\/[^/]+\/snapshots/, 'instance', 'can_manage_snapshots'],
   [/^(instances|x-backup-repositories)\/[^/]+\/(backups|drills)/, 'instance', 'can_manage_backups'],
-  [/^(instances|x-stacks|x-replication|x-protection|x-route-orders)\b/, 'instance', 'can_edit'],
+  [/^(instances|x-stacks|x-replication|x-protection|x-route-orders|x-route-locks)\b/, 'instance', 'can_edit'],
   [/^storage-pools\/[^/]+\/volumes/, 'storage_volume', 'can_edit'],
   [/^storage-pools\/[^/]+\/buckets/, 'storage_bucket', 'can_edit'],
   [/^storage-pools\b/, 'storage_pool', 'can_edit'],

@@ -1,4 +1,5 @@
 import { GRANTS_COVER_ROUTES, HOSTS_HAVE_ONE_PROJECT } from '@incus/db/repositories/admission/route-claims.js';
+import { LOCKS_STAY_WITH_NAMES } from '@incus/db/repositories/admission/route-locks.js';
 import { DISKS_KEEP_VOLUMES } from '@incus/db/repositories/admission/volume-identity.js';
 import type { CommitCheck } from '@incus/db/store/store.types.js';
 import { SNAPSHOTS_KEEP_VOLUMES } from '@incus/db/repositories/storage/snapshot-volumes.js';
@@ -15,6 +16,7 @@ export const commitChecks = ({ fakesSizes }: Pick<Settings, 'fakesSizes'>): read
   SNAPSHOTS_KEEP_VOLUMES,
   HOSTS_HAVE_ONE_PROJECT,
   GRANTS_COVER_ROUTES,
+  LOCKS_STAY_WITH_NAMES,
   PORTS_FOLLOW_NICS,
   STACKS_ADOPT_POLICY,
   STACKS_KEEP_FORWARDS,

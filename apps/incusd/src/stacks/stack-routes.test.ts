@@ -1,5 +1,6 @@
 /** The options of a stack's routes, and routes that several stacks have. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import type { KeptRouteLock } from '@incus/api/ingress/route-locks.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { ApplyPlan } from '@incus/api/server/apply.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
@@ -19,6 +20,8 @@ beforeAll(async () => {
 afterEach(async () => {
   for (const url of await slice.ok<string[]>('GET', '/1.0/instances')) expect(await done('DELETE', `${url}?x-force=true`)).toBe('');
   for (const url of await slice.ok<string[]>('GET', '/1.0/x-stacks')) expect(await done('DELETE', `${url}?volumes=true`)).toBe('');
+  for (const { name } of await slice.ok<KeptRouteLock[]>('GET', '/1.0/x-route-locks'))
+    await slice.ok('DELETE', `/1.0/x-route-locks?route=${name}`);
 });
 afterAll(() => slice.dispose());
 
@@ -41,7 +44,7 @@ describe('the options of routes', () => {
   const FILE = { [ROUTES]: 'a.test:80', [`${ROUTES}.a.test.plain_http`]: 'true' };
   const BY_HAND = {
     [ROUTES]: 'a.test:80,hand.test:81',
-    [`${ROUTES}.a.test.password`]: 'ann:secret',
+    [`${ROUTES}.a.test.password`]: 'ann:secret-enough',
     [`${ROUTES}.hand.test.allow`]: 'private',
   };
   const release = (value: string, config: ConfigMap = FILE) => stack('shop', { ...config, 'limits.kernel.nofile': value });
@@ -50,13 +53,34 @@ describe('the options of routes', () => {
     expect([await apply(release('100')), (await setByHand('shop', BY_HAND)).error]).toEqual(['', '']);
   }
 
-  test('of the file are hidden in plans, cause no second change, and leave with the file', async () => {
-    const locked = release('100', { ...FILE, [`${ROUTES}.a.test.password`]: 'ann:secret' });
+  test('of the file are hidden in plans, cause no second change, and leave with the file, except a lock', async () => {
+    const locked = release('100', { ...FILE, [`${ROUTES}.a.test.password`]: 'ann:secret-enough' });
     expect(await apply(release('100'))).toBe('');
     const { changes } = await plan(locked);
     expect(changes).toMatchObject([{ restarts: false, differences: [{ from: '', to: '(hidden)' }] }]);
     expect([await apply(locked), (await plan(locked)).changes]).toEqual(['', []]);
-    expect([await apply(release('100', { [ROUTES]: 'a.test:80' })), await routeKeysOf('shop')]).toEqual(['', { [ROUTES]: 'a.test:80' }]);
+    const bare = { [ROUTES]: 'a.test:80' };
+    const kept = { ...bare, [`${ROUTES}.a.test.password`]: 'ann:secret-enough' };
+    expect([await apply({ ...release('100', bare), merge: false }), await routeKeysOf('shop')]).toEqual(['', kept]);
+  });
+
+  test('that lock a route pass to a renamed service, and the plan says what becomes public', async () => {
+    const publicOf = async (post: object) => (await plan(post)).routes?.filter((route) => route.becomes_public).map(({ url }) => url);
+    expect(await publicOf(release('100'))).toEqual(['https://a.test']);
+    await deployed();
+    const renamed = (config: ConfigMap) => ({ set: 'compose.shop', merge: true, prune: true, objects: [service('site', config)] });
+    const discard = ['instance shop', 'volume pool/shop-data'];
+    expect([await publicOf(renamed(FILE)), await apply({ ...renamed(FILE), discard })]).toEqual([[], '']);
+    expect(await routeKeysOf('site')).toEqual({ ...FILE, [`${ROUTES}.a.test.password`]: 'ann:secret-enough' });
+    expect(await publicOf(renamed({ ...FILE, [`${ROUTES}.a.test.password`]: 'none' }))).toEqual(['https://a.test']);
+  });
+
+  test('return with a route that an update has dropped, and a route that was removed by hand stays away', async () => {
+    await deployed();
+    expect(await apply(release('200', {}))).toBe('');
+    expect((await setByHand('shop', { [ROUTES]: '' })).error).toBe('');
+    const back = { ...FILE, [`${ROUTES}.a.test.password`]: 'ann:secret-enough' };
+    expect([await done('POST', STACK, { action: 'rollback' }), await routeKeysOf('shop')]).toEqual(['', back]);
   });
 
   test('that were set by hand survive an apply, an update, a rollback, and down and up', async () => {
@@ -80,7 +104,7 @@ describe('the options of routes', () => {
   test('that outlast their route block only an open successor, and protect it when it returns', async () => {
     await deployed();
     expect(await apply(release('100', { [ROUTES]: 'b.test:80' }))).toContain('"ingress.routes.a.test.password" would lose its route');
-    const moved = { [ROUTES]: 'b.test:80', [`${ROUTES}.b.test.password`]: 'bob:secret' };
+    const moved = { [ROUTES]: 'b.test:80', [`${ROUTES}.b.test.password`]: 'bob:secret-enough' };
     expect([await apply(release('100', moved)), await apply(release('200', moved))]).toEqual(['', '']);
     expect([await done('POST', STACK, { action: 'rollback' }), await done('POST', STACK, { action: 'update' })]).toEqual(['', '']);
     expect([await apply(release('100')), await routeKeysOf('shop')]).toEqual(['', { ...FILE, ...BY_HAND }]);
@@ -91,6 +115,7 @@ describe('the options of routes', () => {
     await deployed();
     const passed = release('100', { [ROUTES]: 'a.test', [`${ROUTES}.a.test.passthrough`]: 'true' });
     expect([await done('DELETE', STACK), await apply(passed)]).toEqual(['', expect.stringContaining('--exact')]);
+    await slice.ok('DELETE', '/1.0/x-route-locks?route=a.test');
     expect(await apply({ ...passed, merge: false })).toBe('');
   });
 

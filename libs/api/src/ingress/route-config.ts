@@ -47,7 +47,7 @@ export const hostsOverlap = (a: string, b: string): boolean => coversHost(a, b) 
 /** What requests are matched by. Instances whose routes have the same name share the requests. */
 export const routeName = ({ host, path }: Omit<RouteSpec, 'port'>): string => (path === '/' ? host : `${host}${path}`);
 
-export function byRouteName<Spec extends RouteSpec>(routes: readonly Spec[]): Map<string, Spec[]> {
+export function byRouteName<Spec extends Omit<RouteSpec, 'port'>>(routes: readonly Spec[]): Map<string, Spec[]> {
   const groups = new Map(routes.map((route): [string, Spec[]] => [routeName(route), []]));
   for (const route of routes) groups.get(routeName(route))?.push(route);
   return groups;
@@ -140,7 +140,7 @@ export const routeKeys = (routes: readonly RouteSpec[]): ConfigMap =>
   );
 
 /** Compares hosts and paths, not ports. */
-export function routesExcept(routes: readonly RouteSpec[], others: readonly RouteSpec[]): RouteSpec[] {
+export function routesExcept<Spec extends RouteSpec>(routes: readonly Spec[], others: readonly RouteSpec[]): Spec[] {
   const names = new Set(others.map(routeName));
   return routes.filter((route) => !names.has(routeName(route)));
 }

@@ -40,7 +40,7 @@ test.each<[RouteOptionName, string, string]>([
 });
 
 test.each<[string, RouteOptions, RouteOwner, string]>([
-  ['a.lan', { passthrough: 'true', password: 'a:b' }, 'instance', 'cannot be used with passthrough'],
+  ['a.lan', { passthrough: 'true', password: 'a:long enough now' }, 'instance', 'cannot be used with passthrough'],
   ['*', { headers: 'A: b' }, 'instance', 'always passes TLS through'],
   ['a.lan/x', { passthrough: 'true' }, 'instance', 'takes a whole host'],
   ['a.lan', { http_port: '80' }, 'instance', 'needs passthrough'],
@@ -65,8 +65,15 @@ test('an option for a misspelled host is refused, and one whose route was remove
 test('a host cannot be changed so that its lock stays behind', () => {
   const stored = configOf('a.lan', { password: 'a:b' });
   expect(routeKeysError({ ...stored, 'ingress.routes': 'b.lan' }, stored, 'instance')).toContain('would lose its route');
-  expect(routeKeysError({ ...stored, ...configOf('b.lan', { password: 'a:b' }) }, stored, 'instance')).toBeUndefined();
+  expect(routeKeysError({ ...stored, ...configOf('b.lan', { password: 'a:long enough now' }) }, stored, 'instance')).toBeUndefined();
   expect(routeKeysError({ ...stored, 'ingress.routes': '' }, stored, 'instance')).toBeUndefined();
+});
+
+test('a weak password is refused, unless it is stored already', async () => {
+  const weak = configOf('a.lan', { password: 'ann:a' });
+  expect(routeKeysError(weak, {}, 'instance')).toContain('too easy to guess');
+  expect(routeKeysError(configOf('a.lan', { password: 'ann:a\nbob:long enough now' }), weak, 'instance')).toBeUndefined();
+  await expect(hashedPasswords('ann:abababababababab', 'a.lan')).rejects.toThrow('too easy to guess');
 });
 
 test('a further instance lifts no option of a shared route', () => {
@@ -75,9 +82,9 @@ test('a further instance lifts no option of a shared route', () => {
 });
 
 test('a hashed password is valid, fits its password, and is not hashed again', async () => {
-  const hashed = await hashedPasswords('ann:sé:cret \r\nbob:x', 'a.lan');
+  const hashed = await hashedPasswords('ann:sé:cret and long \r\nbob:long enough now', 'a.lan');
   const { digest, salt = '' } = parseHash(routeUsersOf(hashed)[0]?.secret ?? '') ?? {};
-  expect(Buffer.from(digest ?? [])).toEqual(createHash('sha256').update('sé:cret ').update(salt).digest());
+  expect(Buffer.from(digest ?? [])).toEqual(createHash('sha256').update('sé:cret and long ').update(salt).digest());
   expect([passwordsError(hashed), await hashedPasswords(hashed, 'b.lan')]).toEqual([undefined, hashed]);
 });
 

@@ -2,7 +2,7 @@
 import { parseCidr, parseIp } from '../values/address.js';
 import { isTrue, quote } from '../values/go-text.js';
 import { type Check, isBool, isPort, oneOf } from '../values/value-checks.js';
-import { passwordsError } from './route-passwords.js';
+import { hashedPasswords, passwordsError } from './route-passwords.js';
 import { linesOf, listItemsOf } from './value-parts.js';
 
 export const ROUTE_OPTIONS_EXTENSION = 'x_route_options';
@@ -89,13 +89,13 @@ export const ROUTE_OPTIONS = {
   allow: {
     type: 'list',
     label: 'Allowed visitors',
-    about: 'Who may visit: addresses, subnets, `private` or `any`.',
+    about: 'Who may visit: addresses, subnets, `private`, or `any`, which also takes no lock from the names above.',
     check: visitorsError,
   },
   password: {
     type: 'lines',
     label: 'Passwords',
-    about: 'Visitors must log in with one of these, each as `USER:PASSWORD`.',
+    about: 'Visitors must log in with one of these, each as `USER:PASSWORD`. `none` takes no password from the names above.',
     check: passwordsError,
   },
   backend: {
@@ -175,3 +175,7 @@ export function mergedOptions(sharers: readonly { readonly options?: RouteOption
   const entries = sharers.flatMap(({ options = {} }) => givenOptions(options).map((name) => [name, options[name]] as const));
   return Object.fromEntries(entries.reverse());
 }
+
+/** @throws Error for a password that routes cannot have */
+export const withHashes = async (options: RouteOptions, route: string): Promise<RouteOptions> =>
+  options.password ? { ...options, password: await hashedPasswords(options.password, route) } : options;

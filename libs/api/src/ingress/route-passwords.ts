@@ -11,7 +11,11 @@ declare const crypto: {
   readonly subtle: { digest(algorithm: 'SHA-256', bytes: Uint8Array): Promise<ArrayBuffer> };
 };
 
+/** The value for a route that does not ask for the password of a name above it. */
+export const NO_PASSWORD = 'none';
+
 const USERS_MAX = 16;
+const STRONG = { lengthMin: 12, charactersMin: 5 };
 const SCHEME = '{SSHA256}';
 const DIGEST_BYTES = 32;
 const SALT_BYTES = 12;
@@ -33,7 +37,7 @@ export interface RouteUser {
 }
 
 export const routeUsersOf = (value = ''): RouteUser[] =>
-  linesOf(value).map((line) => {
+  linesOf(value === NO_PASSWORD ? '' : value).map((line) => {
     const [name = '', ...rest] = line.split(':');
     return { name, secret: rest.join(':') };
   });
@@ -47,6 +51,7 @@ export function parseHash(secret: string): SaltedDigest | undefined {
 
 /** It never quotes what may be a password. */
 export const passwordsError: Check = (value) => {
+  if (value === NO_PASSWORD) return undefined;
   const users = routeUsersOf(value);
   if (users.length === 0 || users.length > USERS_MAX) return `A route can have 1 to ${USERS_MAX} users`;
   for (const { name, secret } of users) {
@@ -61,11 +66,23 @@ export const passwordsError: Check = (value) => {
   return undefined;
 };
 
+/** For new passwords only, so that a stored one blocks no other change. Whoever reads a fast hash can try billions of short ones. */
+export const weakPasswordError: Check = (value) => {
+  const isWeak = (password: string): boolean => password.length < STRONG.lengthMin || new Set(password).size < STRONG.charactersMin;
+  const weak = routeUsersOf(value).find(({ secret }) => isWeak(secret));
+  if (weak === undefined) return undefined;
+  return `The password of ${quote(weak.name)} is too easy to guess. It needs at least ${STRONG.lengthMin} characters, and ${STRONG.charactersMin} different ones`;
+};
+
 /**
- * The same value, in which each password in the clear is replaced by its hash. It must have passed {@link passwordsError}.
+ * The same value, in which each password in the clear is replaced by its hash.
  * @param route Its name. The salt follows from it, so instances that share a route and a password have the same value.
+ * @throws Error for a password that routes cannot have
  */
 export async function hashedPasswords(value: string, route: string): Promise<string> {
+  const error = passwordsError(value) ?? weakPasswordError(value);
+  if (error !== undefined) throw new Error(error);
+  if (value === NO_PASSWORD) return value;
   const lines = routeUsersOf(value).map(
     async ({ name, secret }) => `${name}:${parseHash(secret) ? secret : await hashOf(secret, `${route} ${name}`)}`,
   );

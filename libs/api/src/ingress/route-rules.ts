@@ -15,6 +15,8 @@ import {
   type RouteSpec,
 } from './route-config.js';
 import { CONSOLE_TARGET, givenOptions, LOCK_OPTIONS, parseRedirect, type RouteOptionName } from './route-options.js';
+import { weakPasswordError } from './route-passwords.js';
+import { linesOf } from './value-parts.js';
 
 export type RouteOwner = 'instance' | 'server';
 
@@ -87,8 +89,13 @@ function lockLeftBehind(config: ConfigMap, before: readonly RouteSpec[], after: 
     .find((key) => config[key]);
 }
 
+const addedLines = (after: string | undefined, before: string | undefined): string =>
+  linesOf(after)
+    .filter((line) => !linesOf(before).includes(line))
+    .join('\n');
+
 /**
- * An option for a route that does not exist is refused, because its host may be misspelled. One that outlasts its route stays.
+ * An option for a route that does not exist is refused, because its host may be misspelled.
  * @param stored The configuration before the change.
  */
 export function routeKeysError(config: ConfigMap, stored: ConfigMap, owner: RouteOwner): string | undefined {
@@ -100,6 +107,9 @@ export function routeKeysError(config: ConfigMap, stored: ConfigMap, owner: Rout
   const orphan = changed.find((key) => key !== ROUTES_KEY && config[key] && !names.has(optionOfKey(key)?.name ?? ''));
   if (orphan !== undefined)
     return `The key ${quote(orphan)} belongs to no route. ${ROUTES_KEY} has ${[...names].slice(0, 5).join(', ') || 'none'}`;
+  const passwords = changed.filter((key) => optionOfKey(key)?.option === 'password');
+  const weak = passwords.map((key) => weakPasswordError(addedLines(config[key], stored[key]))).find((error) => error !== undefined);
+  if (weak !== undefined) return weak;
   const leftBehind = lockLeftBehind(config, routesOf(stored), routes);
   if (leftBehind !== undefined)
     return `The key ${quote(leftBehind)} would lose its route, and a new route is open. Set that option for the new route, or unset the key`;

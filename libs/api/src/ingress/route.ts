@@ -40,6 +40,8 @@ export interface Route {
   };
   /** Those in effect, also the default of `allow`. `password` has only the names of the users. Extension `x_route_options`. */
   readonly options?: RouteOptions;
+  /** The names above it from which it has `allow` or `password`. Extension `x_route_locks`. */
+  readonly locked_by?: readonly string[];
 }
 
 /** `GET /1.0/x-route-log?route=NAME`, the oldest first. Extension `x_route_options`. */

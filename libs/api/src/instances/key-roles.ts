@@ -13,7 +13,7 @@ export const roleOfKey = ruleFinder({
   deadline: 'lifetime.* volatile.lifetime.*',
   snapshots: 'snapshots.*',
   protection: 'security.protection.*',
-  // Each key stays or comes back by itself, because the routes differ.
+  // They belong to the name of their route, so `own-routes.ts` of the daemon decides.
   visitors: 'ingress.routes.*.allow ingress.routes.*.password',
   content: `agent.nic_config boot.* cloud-init.* cluster.evacuate environment.* healthcheck.* image.* ingress.routes* initial.* limits.*
     linux.* migration.* nvidia.* oci.* placement.* raw.* security.agent.metrics security.bpffs.* security.csm security.guestapi*

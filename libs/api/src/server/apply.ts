@@ -185,6 +185,8 @@ export interface PlannedRoute {
   readonly instance: string;
   /** Absent: the port that the image exposes, which a plan may not know yet. */
   readonly port?: number;
+  /** Afterwards it takes every visitor without a password, and it has not before. */
+  readonly becomes_public?: boolean;
 }
 
 export interface ApplyPlan {

@@ -58,6 +58,7 @@ export const LIFECYCLE_VERBS = {
   profile: OF_NAMED,
   project: OF_NAMED,
   'route-certificate': ['created', 'deleted'],
+  'route-lock': ['deleted'],
   'storage-bucket': CHANGES,
   'storage-bucket-backup': OF_EXPORTS,
   'storage-bucket-key': CHANGES,

@@ -1,6 +1,6 @@
 import { routeName, routesOf, type RouteSpec, withRoutes } from '@incus/api/ingress/route-config.js';
-import { ROUTE_OPTIONS_EXTENSION, type RouteOptions } from '@incus/api/ingress/route-options.js';
-import { hashedPasswords, passwordsError } from '@incus/api/ingress/route-passwords.js';
+import { type KeptRouteLock, ROUTE_LOCKS_EXTENSION } from '@incus/api/ingress/route-locks.js';
+import { ROUTE_OPTIONS_EXTENSION, type RouteOptions, withHashes } from '@incus/api/ingress/route-options.js';
 import { type Route, type RouteLogEntry, ROUTES_EXTENSION } from '@incus/api/ingress/route.js';
 import type { Server } from '@incus/api/server/server.js';
 import { type DefaultPort, parseTypedRoute } from '../typed-route.js';
@@ -62,6 +62,19 @@ export class Routes {
     });
   }
 
+  /** The passwords and allowed addresses of names that have no route. The next route of such a name gets them. */
+  async keptLocks({ allProjects, signal }: Pick<RouteListOptions, 'allProjects' | 'signal'> = {}): Promise<KeptRouteLock[]> {
+    await this.client.requireExtension(ROUTE_LOCKS_EXTENSION);
+    const query = { 'all-projects': allProjects ? 'true' : undefined };
+    return (await this.client.get<KeptRouteLock[]>('/1.0/x-route-locks', { query, signal })).value;
+  }
+
+  /** @param name `HOST[/PATH]` */
+  async removeKeptLock(name: string, { signal }: CallSignal = {}): Promise<void> {
+    await this.client.requireExtension(ROUTE_LOCKS_EXTENSION);
+    await this.client.delete('/1.0/x-route-locks', { query: { route: routeName(requireRoute(name)) }, signal });
+  }
+
   private async change(instance: string, options: CallSignal | undefined, edit: Edit): Promise<void> {
     await this.client.requireExtension(instance === '' ? ROUTE_OPTIONS_EXTENSION : ROUTES_EXTENSION);
     const edited = (config: Readonly<Record<string, string>>): Record<string, string> => {
@@ -76,13 +89,6 @@ export class Routes {
     const { value, etag } = await this.client.get<Server>('/1.0', options);
     await this.client.put('/1.0', { config: edited(value.config ?? {}) }, { ...options, etag });
   }
-}
-
-async function withHashes(options: RouteOptions, route: string): Promise<RouteOptions> {
-  if (!options.password) return options;
-  const error = passwordsError(options.password);
-  if (error !== undefined) throw new Error(error);
-  return { ...options, password: await hashedPasswords(options.password, route) };
 }
 
 export function requireRoute(text: string, defaultPort?: DefaultPort): RouteSpec {

@@ -30,8 +30,15 @@ UPDATE instances_backups SET expiry_date = '9999-12-31T23:59:59Z' WHERE expiry_d
 UPDATE storage_volumes_backups SET expiry_date = '9999-12-31T23:59:59Z' WHERE expiry_date GLOB '+*';
 `;
 
+const FORMER_ROUTES = `
+CREATE TABLE former_routes (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, project_id INTEGER NOT NULL, host TEXT NOT NULL,
+  path TEXT NOT NULL, allow TEXT NOT NULL, password TEXT NOT NULL, is_removed INTEGER NOT NULL, is_of_server INTEGER NOT NULL,
+  UNIQUE (host, path, project_id), FOREIGN KEY (project_id) REFERENCES projects (id) ON DELETE CASCADE);
+CREATE INDEX former_routes_project_id_idx ON former_routes (project_id);
+`;
+
 /** Once it is applied, every member runs release 0.6.0. */
 export const migration: Migration = {
   version: 27,
-  sql: FORMER_DEFAULTS + LOCKS_TO_WORKFLOWS + FAR_DATES,
+  sql: FORMER_DEFAULTS + LOCKS_TO_WORKFLOWS + FAR_DATES + FORMER_ROUTES,
 };

@@ -1,6 +1,7 @@
 import { conflict } from '@incus/base/fault.js';
 import { MESH_NETWORK_TYPE } from '@incus/api/networks/network-types.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { storesFormerRoutes } from '../repositories/ingress/former-routes.repository.js';
 import { listStoragePools, type StoragePoolRecord } from '../repositories/storage/storage-pools.repository.js';
 import type { Store, Tx, View } from '../store/store.js';
 import {
@@ -61,6 +62,7 @@ export function readServerContent(view: View, nodeId: number): Pick<MemberConten
       ...(['storage_volumes', 'storage_buckets', 'instances', 'networks_forwards', 'networks_load_balancers'] as const).flatMap((table) =>
         read(table, '1'),
       ),
+      ...(storesFormerRoutes(view) ? read('former_routes', 'project_id IN (SELECT project_id FROM instances)') : []),
       ...read('applied_sets', 'project_id IN (SELECT project_id FROM instances)').map(withoutHistory),
     ],
   };
@@ -150,6 +152,7 @@ const isImageOn = (view: View, id: number, nodeId: number): boolean =>
 const NAMES: Readonly<Record<string, string>> = {
   images: 'fingerprint',
   route_certificates: 'fingerprint',
+  former_routes: 'host',
   networks_forwards: 'listen_address',
   networks_load_balancers: 'listen_address',
 };
@@ -162,6 +165,10 @@ function keyOf(view: View, { table, columns, names }: StoredObject, nodeId = 0):
   if (names['project_id'] !== undefined && table !== 'networks_zones') {
     sql += ' AND project_id = (SELECT id FROM projects WHERE name = ?)';
     wanted.push(names['project_id'][0] ?? '');
+  }
+  if (table === 'former_routes') {
+    sql += ' AND path = ?';
+    wanted.push(columns['path'] ?? null);
   }
   if (table === 'storage_volumes') {
     sql += ' AND storage_pool_id = (SELECT id FROM storage_pools WHERE name = ?) AND type = ? AND node_id IS ?';

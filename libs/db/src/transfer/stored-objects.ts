@@ -67,6 +67,7 @@ export const OBJECT_PARTS = {
     { table: 'storage_buckets_backups', owner: 'storage_bucket_id' },
   ],
   route_certificates: [],
+  former_routes: [],
   applied_sets: [config('applied_sets', 'set_id')],
   images: [
     { table: 'images_properties', owner: 'image_id' },

@@ -1,7 +1,8 @@
 import { Plus, Trash2 } from 'lucide-react';
-import { type ReactNode, useState } from 'react';
+import { Fragment, type ReactNode, useState } from 'react';
 import { DEFAULT_HOST, optionKey, routeName } from '@incus/api/ingress/route-config.js';
 import { BACKEND_PROTOCOLS, givenOptions, ROUTE_OPTIONS, type RouteOptionName } from '@incus/api/ingress/route-options.js';
+import { NO_PASSWORD } from '@incus/api/ingress/route-passwords.js';
 import type { RouteOwner } from '@incus/api/ingress/route-rules.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { Button } from '../../ui/button.js';
@@ -15,8 +16,9 @@ const REQUIRED: readonly RouteOptionName[] = ['to', 'redirect'];
 /** Instead of those texts of the table that speak of other options or of syntax. */
 const HINTS: Partial<Record<RouteOptionName, string>> = {
   to: 'The IP address that gets the requests, at the port of the route, or `console` for this console and its API.',
-  allow: 'Addresses, subnets, `private` or `any`, separated by commas. If it is empty, the name of the route decides.',
-  password: 'Visitors must log in as one of these users. Only a hash of each password is saved.',
+  allow:
+    'Addresses, subnets, `private` or `any`, separated by commas. If it is empty, the names above the route decide. `any` takes no lock from them.',
+  password: 'Visitors must log in as one of these users, also for the paths below. Only a hash of each password is saved.',
   http_port: 'The port of the backend that gets plain HTTP. Without it, visitors are redirected to HTTPS.',
   proxy_protocol: 'Each TLS connection begins with the visitor’s address, by version 2 of the PROXY protocol.',
 };
@@ -37,7 +39,16 @@ export function OptionFields({ owner, value: draft, onChange }: { readonly owner
   ];
   const fieldOf = (name: RouteOptionName): ReactNode =>
     name === 'password' ? (
-      <UserFields key={name} value={draft.users} onChange={(users) => onChange({ ...draft, users })} />
+      <Fragment key={name}>
+        <UserFields value={draft.users} onChange={(users) => onChange({ ...draft, users })} />
+        {draft.users.length === 0 && (place.path !== '/' || draft.options.password === NO_PASSWORD) && (
+          <Checkbox
+            label="Take no password from the names above"
+            value={draft.options.password === NO_PASSWORD}
+            onChange={(isOn) => onChange({ ...draft, options: { ...draft.options, password: isOn ? NO_PASSWORD : '' } })}
+          />
+        )}
+      </Fragment>
     ) : (
       <OptionField
         key={name}

@@ -1,7 +1,7 @@
 import { Plus } from 'lucide-react';
 import { type ReactNode, useState } from 'react';
 import { routeName, routesExcept, type RouteSpec } from '@incus/api/ingress/route-config.js';
-import { givenOptions, mergedOptions, ROUTE_OPTIONS } from '@incus/api/ingress/route-options.js';
+import { givenOptions, mergedOptions, ROUTE_OPTIONS, withHashes } from '@incus/api/ingress/route-options.js';
 import type { Route } from '@incus/api/ingress/route.js';
 import { parseTypedRoute } from '@incus/client/typed-route.js';
 import { useInstanceSummaries } from '../../api/instance-summaries.js';
@@ -13,7 +13,7 @@ import { Select, type Valued } from '../../ui/fields.js';
 import { Loaded, Notice } from '../../ui/notice.js';
 import { changeRoutes, holderNames, holdersOf, readRoutes, SERVER, useRoutes } from './ingress.js';
 import { OptionFields } from './option-fields.js';
-import { changedOptions, draftOf, NEW_DRAFT, offeredOptions, optionFlags, optionsOf, placeOf, withHashes } from './route-draft.js';
+import { changedOptions, draftOf, NEW_DRAFT, offeredOptions, optionFlags, optionsOf, placeOf, withStoredUsers } from './route-draft.js';
 import { RouteField } from './route-field.js';
 
 interface Among {
@@ -63,11 +63,13 @@ function AddRoute({ instances }: Among): ReactNode {
   const add = async (): Promise<void> => {
     const route = requireRoute(draft.text);
     const given = await withHashes(options, name);
-    await changeRoutes(project, holder, (routes) => [
-      ...routesExcept(routes, [route]),
-      { ...route, options: { ...routes.find((one) => routeName(one) === name)?.options, ...given } },
-    ]);
+    await changeRoutes(project, holder, (routes) => {
+      const stored = routes.find((one) => routeName(one) === name)?.options;
+      return [...routesExcept(routes, [route]), { ...route, options: { ...stored, ...withStoredUsers(given, stored?.password) } }];
+    });
   };
+  // The command replaces all users, so it names those who stay too.
+  const users = holders.includes(holder) ? same?.options?.password?.replaceAll(',', '\n') : undefined;
   return (
     <FormDialog
       title={only === undefined ? 'Add a route' : `Add a route to ${only}`}
@@ -78,14 +80,14 @@ function AddRoute({ instances }: Among): ReactNode {
         project,
         holder === UNCHOSEN ? 'INSTANCE' : holder,
         draft.text.trim() || 'HOST',
-        ...optionFlags(options),
+        ...optionFlags(withStoredUsers(options, same?.locked_by ? undefined : users)),
       )}
       onSubmit={add}
     >
       <RouteField about={ABOUT} value={draft.text} onChange={(text) => setDraft({ ...draft, text })} required autoFocus />
       {only === undefined && <HolderChoice instances={instances} value={holder} onChange={setHolder} />}
       {others.length > 0 && <Notice>It will share the requests of this route with {holderNames(others)}.</Notice>}
-      {holders.includes(holder) && <Notice>This route exists already, and keeps its other options.</Notice>}
+      {holders.includes(holder) && <Notice>This route exists already, and keeps its other options and users.</Notice>}
       <OptionFields owner={owner} value={draft} onChange={setDraft} />
     </FormDialog>
   );
@@ -115,7 +117,7 @@ export async function openEditRoute(route: Route, holders: readonly string[]): P
 }
 
 /** Each holder gets only what the user has changed. */
-function EditRoute({ route: { name, project }, holders, stored }: Held & { readonly stored: RouteSpec }): ReactNode {
+function EditRoute({ route: { name, project, locked_by: lockedBy }, holders, stored }: Held & { readonly stored: RouteSpec }): ReactNode {
   const [draft, setDraft] = useState(draftOf(stored));
   const owner = holders.includes(SERVER) ? 'server' : 'instance';
   const options = optionsOf(draft, owner);
@@ -151,6 +153,11 @@ function EditRoute({ route: { name, project }, holders, stored }: Held & { reado
     >
       <RouteField about={ABOUT} value={draft.text} onChange={(text) => setDraft({ ...draft, text })} required />
       <OptionFields owner={owner} value={draft} onChange={setDraft} />
+      {lockedBy && (
+        <Notice tone={isRenamed ? 'warning' : 'info'}>
+          It has the lock of {lockedBy.join(' and ')}, which covers only the names below that.
+        </Notice>
+      )}
       {dropped.length > 0 && <Notice tone="warning">This removes: {dropped.map((one) => ROUTE_OPTIONS[one].label).join(', ')}.</Notice>}
       {owner === 'instance' && (
         <p className="hint">This changes {holderNames(holders)}. What the file of a stack says returns with its next deployment.</p>
@@ -171,6 +178,7 @@ export function RemoveRoute({ route: { name, url, project }, holders }: Held): R
       command={holders.map((holder) => routeCommand('remove', project, holder, name))}
       onSubmit={remove}
     >
+      <p className="muted">If it has a password or allowed addresses, its name keeps them.</p>
       {!holders.includes(SERVER) && (
         <p className="muted">A route that is written in the file of a stack returns with the next deployment.</p>
       )}

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { routeProblem } from '@incus/api/ingress/route-rules.js';
-import { changedOptions, draftOf, optionFlags, optionsOf, type RouteKind } from './route-draft.js';
+import { changedOptions, draftOf, optionFlags, optionsOf, type RouteKind, withStoredUsers } from './route-draft.js';
 
 const ROUTE = { host: 'shop.test', path: '/', port: undefined };
 const ALL = {
@@ -34,4 +34,9 @@ test('a password changes only with its users, and is in no command', () => {
   const changes = changedOptions(before, optionsOf({ ...draft, options: {}, users }, 'instance'));
   expect(changes).toEqual({ password: 'ann:hash\nbob:secret', plain_http: '' });
   expect(optionFlags(changes)).toEqual(['--password=ann', '--password=bob', '--plain-http=false']);
+});
+
+test('users that are added to a route join those that it has', () => {
+  expect(withStoredUsers({ password: 'bob:new' }, 'ann:hash\nbob:old')).toEqual({ password: 'ann:hash\nbob:new' });
+  expect(withStoredUsers({}, 'ann:hash')).toEqual({});
 });

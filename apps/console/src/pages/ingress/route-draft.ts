@@ -8,7 +8,7 @@ import {
   type RouteOptionName,
   type RouteOptions,
 } from '@incus/api/ingress/route-options.js';
-import { hashedPasswords, passwordsError, routeUsersOf } from '@incus/api/ingress/route-passwords.js';
+import { NO_PASSWORD, routeUsersOf } from '@incus/api/ingress/route-passwords.js';
 import { fitsRoute, type RouteOwner } from '@incus/api/ingress/route-rules.js';
 import { linesOf } from '@incus/api/ingress/value-parts.js';
 import { parseTypedRoute } from '@incus/client/typed-route.js';
@@ -26,7 +26,7 @@ export interface DraftUser {
 export interface RouteDraft {
   readonly text: string;
   readonly kind: RouteKind;
-  /** Also those that do not fit the kind, so that they return with it. `password` and `passthrough` do not count. */
+  /** Also those that do not fit the kind, so that they return with it. `passthrough` does not count, and `password` only as `none`. */
   readonly options: RouteOptions;
   readonly users: readonly DraftUser[];
 }
@@ -63,7 +63,8 @@ export function offeredOptions(draft: RouteDraft, owner: RouteOwner): RouteOptio
 
 /** Typed passwords are still in the clear. */
 export function optionsOf(draft: RouteDraft, owner: RouteOwner): RouteOptions {
-  const password = draft.users.map(({ name, typed, stored }) => `${name}:${typed || stored}`).join('\n');
+  const users = draft.users.map(({ name, typed, stored }) => `${name}:${typed || stored}`).join('\n');
+  const password = users === '' && draft.options.password === NO_PASSWORD ? NO_PASSWORD : users;
   const valueOf = (name: RouteOptionName): string | undefined => (name === 'password' ? password : draft.options[name]?.trim());
   const isPassed = draft.kind === 'passthrough' && placeOf(draft).host !== DEFAULT_HOST;
   return withoutEmpty({
@@ -78,12 +79,12 @@ export function changedOptions(before: RouteOptions, after: RouteOptions): Route
   return Object.fromEntries(names.map((name) => [name, after[name] ?? '']));
 }
 
-/** @throws Error for a password that routes cannot have */
-export async function withHashes(options: RouteOptions, route: string): Promise<RouteOptions> {
-  if (!options.password) return options;
-  const error = passwordsError(options.password);
-  if (error !== undefined) throw new Error(error);
-  return { ...options, password: await hashedPasswords(options.password, route) };
+/** For a route that exists. Its other users stay. @param stored Its option `password`. */
+export function withStoredUsers(options: RouteOptions, stored: string | undefined): RouteOptions {
+  const added = routeUsersOf(options.password);
+  if (added.length === 0) return options;
+  const staying = routeUsersOf(stored).filter(({ name }) => !added.some((user) => user.name === name));
+  return { ...options, password: [...staying, ...added].map(({ name, secret }) => `${name}:${secret}`).join('\n') };
 }
 
 /** For `incus route add`, which asks for the password of each user. */
@@ -93,6 +94,6 @@ export const optionFlags = (options: RouteOptions): string[] =>
     const flag = `--${flagNameOf(name)}`;
     if (value === undefined) return [];
     if (ROUTE_OPTIONS[name].type === 'bool') return value === '' ? `${flag}=false` : flag;
-    const items = name === 'password' ? routeUsersOf(value).map((user) => user.name) : linesOf(value);
+    const items = name === 'password' && value !== NO_PASSWORD ? routeUsersOf(value).map((user) => user.name) : linesOf(value);
     return (items.length === 0 ? [''] : items).map((item) => `${flag}=${item}`);
   });

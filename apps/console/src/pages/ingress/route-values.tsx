@@ -33,7 +33,7 @@ function visitorsLock(allow: string | undefined): string | undefined {
 }
 
 /** Who may visit, and what the proxy does differently. */
-export function RouteBadges({ route: { options = {} } }: { readonly route: Route }): ReactNode {
+export function RouteBadges({ route: { options = {}, locked_by: lockedBy } }: { readonly route: Route }): ReactNode {
   const given = givenOptions(options);
   const locks = [
     { label: visitorsLock(options.allow), title: options.allow },
@@ -51,6 +51,7 @@ export function RouteBadges({ route: { options = {} } }: { readonly route: Route
           </Badge>
         </span>
       ))}
+      {lockedBy && <span className="muted">by {lockedBy.join(', ')}</span>}
       {others.map((label) => (
         <Badge key={String(label)}>{label}</Badge>
       ))}

@@ -10,6 +10,7 @@ import { useProjectScope } from '../objects/project-scope.js';
 import { CertificatesTab } from './certificates-tab.js';
 import { DomainsCard } from './domains-card.js';
 import { useProject, useRoutes } from './ingress.js';
+import { KeptLocksCard } from './kept-locks-card.js';
 import { ProxyButton, ProxyOffNotice } from './proxy-settings.js';
 import { RouteButtons } from './route-buttons.js';
 import { AddRouteButton } from './route-dialogs.js';
@@ -79,6 +80,7 @@ function RoutesTab(): ReactNode {
           />
         )}
       </Loaded>
+      {scope !== undefined && <KeptLocksCard project={scope} />}
       {project && scope !== undefined && <DomainsCard project={project} />}
     </>
   );

@@ -1,6 +1,7 @@
 import type { ProtectionPost } from '@incus/api/cluster/protection-setup.js';
 import { type ReactNode, useState } from 'react';
 import { type ApplyRunPost, applyTitle } from '@incus/api/server/apply.js';
+import { publicText } from '@incus/client/apply-plan-text.js';
 import { appendQuery } from '@incus/client/calls.js';
 import { OFFER_CAVEAT } from '@incus/client/compose/offer-texts.js';
 import { useNavigate } from '../../api/location.js';
@@ -85,7 +86,7 @@ export function DeployDialog({ draft, planned, isNew }: DeployProps): ReactNode 
       onSubmit={deploy}
     >
       {isNew && exists && <Notice tone="warning">A stack named {name} exists. This changes it, and uses its volumes.</Notice>}
-      {[...warnings, ...plan.notes.map((note) => `${applyTitle(note)}: ${note.message}`)].map((warning) => (
+      {[...publicText(plan.routes), ...warnings, ...plan.notes.map((note) => `${applyTitle(note)}: ${note.message}`)].map((warning) => (
         <Notice key={warning} tone="warning">
           {warning}
         </Notice>

@@ -1,6 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { formatRoutes, routeName, routesOf } from '@incus/api/ingress/route-config.js';
-import { ROUTE_OPTIONS_EXTENSION } from '@incus/api/ingress/route-options.js';
 import type { Route } from '@incus/api/ingress/route.js';
 import { Instances } from '@incus/client/resources/instances.js';
 import { requireRoute, type Routes } from '@incus/client/resources/routes.js';
@@ -12,7 +11,6 @@ import { withLocalTimes } from '../../output/dates.js';
 import { printHints } from '../../output/hint-lines.js';
 import { printErrorLine, printLine } from '../../output/stdio.js';
 import { defaultPort } from './default-port.js';
-import { sharedLocks, unlockedNote } from './nearby-locks.js';
 import { OPTION_FLAGS, optionsIn } from './option-flags.js';
 import { ownerAndRoute } from './route-operands.js';
 import { backendsOf, problemsOf } from './route-text.js';
@@ -30,6 +28,7 @@ The port is the one on which the instance serves. The default is the one that it
 Instances with the same host and path share the requests. Without an instance, the route is one of the server, and needs --to or --redirect.
 
 For a route that exists, it replaces the options that you give, also all passwords. An empty value or "=false" removes one.
+A password and allowed addresses also cover the paths below the route, and stay with its name when the route is removed.
 
 It waits up to ${WAIT_MS / 1000} seconds for the route, and prints what is not in order yet.`,
   example: `incus route add web shop.example.com
@@ -54,11 +53,10 @@ incus route add nas.example.com:5001 --to 192.168.1.10 --backend https
     const isNew = !routesOf(config).some((one) => routeName(one) === name);
     if (instance === '' && isNew && !options.to && !options.redirect)
       throw new Error('Missing instance name. A route of the server needs --to or --redirect');
-    const ofHost = isNew && (await client.hasExtension(ROUTE_OPTIONS_EXTENSION)) ? await routes.list({ route: name }) : [];
-    await routes.add(instance, formatRoutes([wanted]), { options: { ...(await sharedLocks(client, ofHost, name)), ...options } });
+    await routes.add(instance, formatRoutes([wanted]), { options });
     if (flags['no-wait']) return;
     const route = await awaitRoute(routes, instance, name);
-    if (!cli.quiet) report(cli, route, unlockedNote(ofHost, route));
+    if (!cli.quiet) report(cli, route);
   },
 });
 
@@ -77,11 +75,12 @@ async function awaitRoute(routes: Routes, instance: string, name: string): Promi
   }
 }
 
-function report(cli: Cli, route: Route, unlocked: string | undefined): void {
+function report(cli: Cli, route: Route): void {
   printLine(`${route.url} -> ${backendsOf(route).join(', ')}`);
-  if (unlocked !== undefined) printErrorLine(`Warning: ${unlocked}`);
   const { allow = 'any' } = route.options ?? {};
-  if (allow === 'private') printErrorLine('Note: It takes only visitors with private addresses. To change that, use --allow');
+  if (route.locked_by !== undefined)
+    printErrorLine(`Note: It has the lock of ${route.locked_by.join(' and ')}. To open it, use --allow any`);
+  else if (allow === 'private') printErrorLine('Note: It takes only visitors with private addresses. To change that, use --allow');
   const notes = Object.values(route.checks).filter(({ status, x_actions }) => status === 'ok' && x_actions !== undefined);
   for (const { status, message, x_actions = [] } of [...problemsOf(route), ...notes]) {
     printErrorLine(`${status === 'ok' || status === 'pending' ? 'Note' : 'Warning'}: ${withLocalTimes(message)}`);

@@ -6,6 +6,7 @@ import {
   type RouteOptionName,
   type RouteOptions,
 } from '@incus/api/ingress/route-options.js';
+import { NO_PASSWORD } from '@incus/api/ingress/route-passwords.js';
 import { type AnyFlag, boolFlag, type FlagSet, listFlag, textFlag } from '../../cli/flags.js';
 import { askHidden } from '../../input/ask-hidden.js';
 
@@ -19,7 +20,7 @@ function flagOf(option: RouteOptionName): AnyFlag {
 export const OPTION_FLAGS: FlagSet = Object.fromEntries(ROUTE_OPTION_NAMES.map((option) => [flagNameOf(option), flagOf(option)]));
 
 async function withPassword(entry: string): Promise<string> {
-  if (entry === '' || entry.includes(':')) return entry;
+  if (entry === '' || entry === NO_PASSWORD || entry.includes(':')) return entry;
   if (!process.stdin.isTTY) throw new Error('Write --password USER:PASSWORD, or run the command in a terminal, which asks for it');
   const [password = '', again] = await askHidden([`Password of ${entry}: `, 'Again: ']);
   if (password !== again) throw new Error('The passwords do not match');

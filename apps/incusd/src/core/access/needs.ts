@@ -95,9 +95,10 @@ export function needOf(method: string, path: readonly string[], reads: boolean):
         : { entitlement: 'can_view', type: 'project', name: '' };
     case 'x-route-ca':
       return reads ? ofServer('can_view') : EVERYTHING;
+    case 'x-route-locks':
     case 'x-route-certificates':
     case 'x-route-orders':
-      // A certificate concerns the routes of all instances of the project.
+      // A certificate or a kept lock concerns the routes of all instances of the project.
       return reads
         ? { entitlement: 'can_view', type: 'instance', name: '', isList, isFiltered: isList }
         : { entitlement: 'can_edit', type: 'instance', name: '' };

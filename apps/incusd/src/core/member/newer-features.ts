@@ -1,3 +1,5 @@
+import { optionOfKey } from '@incus/api/ingress/route-config.js';
+import { NO_PASSWORD } from '@incus/api/ingress/route-passwords.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import type { CallName } from './internal-calls.js';
 
@@ -22,8 +24,14 @@ export interface NewerLists<Feature extends string> {
   readonly calls: Readonly<Partial<Record<CallName, number>>>;
 }
 
+/** Release 0.5.0 would read the value as a user without a password. */
+const routesWithoutPassword: Uses = ({ config }) =>
+  Object.keys(config)
+    .filter((key) => optionOfKey(key)?.option === 'password' && config[key] === NO_PASSWORD)
+    .map((key) => `${key} to ${NO_PASSWORD}`);
+
 /** Keys, values and device options. Cluster members are not checked against them. */
-export const NEWER_SETTINGS: NewerLists<NewerFeature>['settings'] = [];
+export const NEWER_SETTINGS: NewerLists<NewerFeature>['settings'] = [[routesWithoutPassword, 27]];
 
 /** Tables, roles, restrictions and certification rules: the code that uses one asks the gate by this name. */
 export const NEWER_FEATURES = {} as const satisfies Readonly<Record<string, number>>;

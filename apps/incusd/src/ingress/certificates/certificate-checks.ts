@@ -37,7 +37,7 @@ export function certificateChecks(view: View, rows: RouteRows, names: readonly s
   const byName = new Map(hosts.map((one) => [one.host, one]));
   const plans = planOrders(view, hosts, nowMs);
   return (name) => {
-    if (isPassedThrough(rows.claimsOf(name))) return PASSED;
+    if (isPassedThrough(rows.servedClaimsOf(name))) return PASSED;
     const host = byName.get(name);
     const plan = plans.get(name);
     return host === undefined || plan === undefined ? WAITING : checkOf(host, plan, nowMs);

@@ -56,9 +56,8 @@ function byQuality({ caUrl, nowMs, mayBeValid }: Choice): (a: RouteCertificateRe
 
 /** A host with its certificates. Undefined if it has no route, or passes TLS through. */
 export function routedHost(rows: RouteRows, host: string, choice: Choice): RoutedHost | undefined {
-  const claims = rows.claimsOf(host);
-  const claim = claims.at(-1);
-  if (claim === undefined || isPassedThrough(claims)) return undefined;
+  const claim = rows.storedOf(host).claims.at(-1);
+  if (claim === undefined || isPassedThrough(rows.servedClaimsOf(host))) return undefined;
   const { projectId, project } = claim;
   const named = (name: string): RouteCertificateRecord[] => [...rows.certificatesNamed(name)].filter((one) => one.projectId === projectId);
   // The cluster's CA signs each host by name: clients refuse a wildcard such as `*.lan`.

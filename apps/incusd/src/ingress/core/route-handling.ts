@@ -2,6 +2,7 @@
 import { createHash, hash } from 'node:crypto';
 import { isInDomain, isPrivateName, parseDomains } from '@incus/api/ingress/domains.js';
 import { DEFAULT_HOST, isPassthrough, routeName } from '@incus/api/ingress/route-config.js';
+import { isLocking } from '@incus/api/ingress/route-locks.js';
 import {
   BACKEND_PROTOCOLS,
   CONSOLE_TARGET,
@@ -17,6 +18,7 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import type { RouteClaim } from '@incus/db/repositories/ingress/routes.repository.js';
 import { PRIVATE_SUBNETS } from '@incus/drivers/haproxy/ingress/config-words.js';
 import type { Handling } from '@incus/drivers/haproxy/ingress/route-handling.js';
+import type { LockedClaim } from './locked-claims.js';
 
 export interface RoutePolicy {
   readonly privateDomains: readonly string[];
@@ -35,7 +37,9 @@ export const routeId = (projectId: number, name: string): string => hash('sha256
 /** Not while a different instance has a path or a password on that host, which the proxy could then not honour. @param ofHost All its claims. */
 export const isPassedThrough = (ofHost: readonly RouteClaim[]): boolean =>
   ofHost.some(isPassthrough) &&
-  ofHost.every(({ host, path, options }) => host === DEFAULT_HOST || (path === '/' && !options.password && !options.redirect));
+  ofHost.every(
+    ({ host, path, options }) => host === DEFAULT_HOST || (path === '/' && !isLocking('password', options.password) && !options.redirect),
+  );
 
 export function visitorsOf(host: string, { allow }: RouteOptions, { privateDomains }: RoutePolicy): Handling['visitors'] {
   const items = [...new Set(listItemsOf(allow))];
@@ -61,7 +65,7 @@ const usersOf = (passwords: string | undefined, salt: Buffer): Handling['users']
   }));
 
 /** @param sharers The claims of one route. @param ofHost Those of its host. */
-export function handlingOf(sharers: readonly RouteClaim[], ofHost: readonly RouteClaim[], policy: RoutePolicy): Handling {
+export function handlingOf(sharers: readonly LockedClaim[], ofHost: readonly RouteClaim[], policy: RoutePolicy): Handling {
   const first = sharers[0]!;
   const options = mergedOptions(sharers);
   const isPassed = isPassedThrough(ofHost);
@@ -77,6 +81,7 @@ export function handlingOf(sharers: readonly RouteClaim[], ofHost: readonly Rout
     protocol: speaksTls ? 'https' : (BACKEND_PROTOCOLS.find((one) => one === options.backend) ?? 'http'),
     redirect: redirectUrl(options.redirect ?? '', policy),
     stripsPath: isTrue(options.strip_path),
+    ...(first.servingPath !== undefined && { prefix: first.servingPath.replace(/\/$/, '') }),
     headers: linesOf(options.headers).flatMap((line) => {
       const header = parseHeader(line);
       return header === undefined ? [] : [header];

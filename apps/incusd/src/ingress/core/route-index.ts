@@ -2,6 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { Injectable } from '@nestjs/common';
 import { invariant } from '@incus/base/invariant.js';
+import { keptLocksOfHost, listKeptLocks } from '@incus/db/repositories/ingress/former-routes.repository.js';
 import { routeBackendsOfInstance } from '@incus/db/repositories/ingress/proxies.repository.js';
 import {
   findRouteCertificate,
@@ -40,6 +41,7 @@ export class RouteIndex {
   private readonly followers = new Map<DueHosts, () => void>();
   private readonly changedInstances = new Set<number>();
   private readonly changedCertificates = new Set<number>();
+  private readonly changedKeptHosts = new Set<string>();
   private readonly renamedProjects = new Set<number>();
   private state: 'unlisted' | 'loading' | 'following' = 'unlisted';
   private heard: Revision | undefined;
@@ -95,12 +97,13 @@ export class RouteIndex {
     this.rows = new RouteRows();
     this.changedInstances.clear();
     this.changedCertificates.clear();
+    this.changedKeptHosts.clear();
     this.renamedProjects.clear();
     this.state = 'unlisted';
   }
 
   private get hasWork(): boolean {
-    const changes = this.changedInstances.size + this.changedCertificates.size + this.renamedProjects.size;
+    const changes = this.changedInstances.size + this.changedCertificates.size + this.changedKeptHosts.size + this.renamedProjects.size;
     return this.followers.size > 0 && (this.state === 'unlisted' || changes > 0);
   }
 
@@ -118,6 +121,7 @@ export class RouteIndex {
     for (const change of changes) {
       const row = change.after ?? change.before;
       if (change.table === 'route_certificates') this.changedCertificates.add(Number(row?.['id']));
+      if (change.table === 'former_routes') this.changedKeptHosts.add(String(row?.['host']));
       const claims = claimChangeOf(change);
       if (change.table === 'projects' && change.before && change.after && change.before['name'] !== change.after['name'])
         this.renamedProjects.add(Number(row?.['id']));
@@ -132,11 +136,13 @@ export class RouteIndex {
     if (this.state === 'unlisted') {
       for (const id of [...this.rows.instanceIds(), ...listRoutedInstances(view)]) this.changedInstances.add(id);
       for (const id of [...this.rows.certificateIds(), ...listRouteCertificateIds(view)]) this.changedCertificates.add(id);
+      for (const host of [...this.rows.keptHosts(), ...listKeptLocks(view).map((one) => one.host)]) this.changedKeptHosts.add(host);
       this.state = 'loading';
     }
     for (const project of this.renamedProjects) {
       for (const id of routedInstancesOfProject(view, project)) this.changedInstances.add(id);
       for (const id of routeCertificateIdsOfProject(view, project)) this.changedCertificates.add(id);
+      for (const host of this.rows.keptHosts()) this.changedKeptHosts.add(host);
       this.renamedProjects.delete(project);
     }
     // Certificates come first: a wildcard then has few hosts to make due.
@@ -144,7 +150,11 @@ export class RouteIndex {
       this.makeDue(this.rows.setCertificate(id, findRouteCertificate(view, id)));
       this.changedCertificates.delete(id);
     }
-    if (this.changedCertificates.size > 0) return;
+    for (const host of firstOf(this.changedKeptHosts, LIGHT_SLICE)) {
+      this.makeDue(this.rows.setKeptLocks(host, keptLocksOfHost(view, host)));
+      this.changedKeptHosts.delete(host);
+    }
+    if (this.changedCertificates.size + this.changedKeptHosts.size > 0) return;
     for (const id of firstOf(this.changedInstances, LIGHT_SLICE)) {
       this.makeDue(this.rows.setInstance(id, { claims: routeClaimsOfInstance(view, id), backends: routeBackendsOfInstance(view, id) }));
       this.changedInstances.delete(id);
@@ -161,6 +171,7 @@ export class RouteIndex {
   private compareWithFullPass(view: View): void {
     const full = new RouteRows();
     for (const id of listRouteCertificateIds(view)) full.setCertificate(id, findRouteCertificate(view, id));
+    for (const { host } of listKeptLocks(view)) full.setKeptLocks(host, keptLocksOfHost(view, host));
     for (const id of listRoutedInstances(view))
       full.setInstance(id, { claims: routeClaimsOfInstance(view, id), backends: routeBackendsOfInstance(view, id) });
     for (const name of new Set([...full.names(), ...this.rows.names()]))
@@ -169,9 +180,10 @@ export class RouteIndex {
 }
 
 function contentOf(rows: RouteRows, name: string): unknown {
-  const claims = rows.claimsOf(name);
+  const { claims, kept } = rows.storedOf(name);
   return {
     claims,
+    kept,
     backends: claims.map(({ instanceId }) => rows.backendsOf(instanceId)),
     hosts: [...rows.hostsOf(name)].sort(),
     certificates: [...rows.certificatesNamed(name)].sort((a, b) => a.id - b.id),

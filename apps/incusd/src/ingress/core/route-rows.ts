@@ -1,8 +1,11 @@
+import { isDeepStrictEqual } from 'node:util';
 import { wildcardOf } from '@incus/api/ingress/route-config.js';
+import type { FormerRoute } from '@incus/db/repositories/ingress/former-routes.repository.js';
 import type { RouteBackendRecord } from '@incus/db/repositories/ingress/proxies.repository.js';
 import type { RouteCertificateRecord } from '@incus/db/repositories/ingress/route-certificates.repository.js';
 import type { RouteClaim } from '@incus/db/repositories/ingress/routes.repository.js';
 import { GroupedSets } from '../../core/grouped-sets.js';
+import { claimsOfKeptLocks, type HostRows, type LockedClaim, lockedClaims } from './locked-claims.js';
 
 interface OfInstance {
   readonly claims: readonly RouteClaim[];
@@ -11,11 +14,21 @@ interface OfInstance {
 
 const isUnusedLeaf = ({ source, unusedSinceMs }: RouteCertificateRecord): boolean => source === 'cluster' && unusedSinceMs !== null;
 
-/** The claims, backends and certificates of routes in memory, by host. */
+const NO_ROWS: HostRows = { claims: [], kept: [] };
+
+/** What the hosts below a wildcard can inherit from these claims. */
+const wildcardLocks = (claims: readonly RouteClaim[]): unknown[] =>
+  claims
+    .filter(({ host, options }) => host.startsWith('*.') && (options.allow || options.password))
+    .map(({ projectId, host, path, options }) => [projectId, host, path, options.allow, options.password]);
+
+/** The claims, kept locks, backends and certificates of routes in memory, by host. */
 export class RouteRows {
   private readonly instances = new Map<number, OfInstance>();
   private readonly instancesByHost = new GroupedSets<string, number>();
   private readonly hostsByWildcard = new GroupedSets<string, string>();
+  private readonly keptLocks = new Map<string, readonly FormerRoute[]>();
+  private readonly keptHostsByWildcard = new GroupedSets<string, string>();
   private readonly certificates = new Map<number, RouteCertificateRecord>();
   private readonly certificatesByName = new GroupedSets<string, RouteCertificateRecord>();
   private readonly unusedLeaves = new GroupedSets<number, RouteCertificateRecord>();
@@ -28,9 +41,13 @@ export class RouteRows {
     return this.instancesByHost.keys();
   }
 
-  /** The hosts of routes, and the names of certificates. */
+  /** The hosts of routes and of kept locks, and the names of certificates. */
   names(): Set<string> {
-    return new Set([...this.hosts(), ...this.certificatesByName.keys()]);
+    return new Set([...this.hosts(), ...this.keptHosts(), ...this.certificatesByName.keys()]);
+  }
+
+  keptHosts(): Iterable<string> {
+    return this.keptLocks.keys();
   }
 
   instanceIds(): Iterable<number> {
@@ -54,10 +71,31 @@ export class RouteRows {
     return this.instances.get(id)?.backends ?? [];
   }
 
-  /** In the order of their instances. */
-  claimsOf(host: string): RouteClaim[] {
+  /** The claims are in the order of their instances. */
+  storedOf(host: string): HostRows {
     const ids = [...this.instancesByHost.get(host)].sort((a, b) => a - b);
-    return ids.flatMap((id) => this.claimsOfInstance(id).filter((claim) => claim.host === host));
+    const claims = ids.flatMap((id) => this.claimsOfInstance(id).filter((claim) => claim.host === host));
+    return { claims, kept: this.keptLocks.get(host) ?? [] };
+  }
+
+  /** With the locks of the names above them. */
+  claimsOf(host: string): LockedClaim[] {
+    return lockedClaims(this.storedOf(host), this.storedAbove(host));
+  }
+
+  /** The same, and those that enforce the kept locks of the host. */
+  servedClaimsOf(host: string): LockedClaim[] {
+    const guards = this.keptLocks.has(host) ? claimsOfKeptLocks(this.storedOf(host), this.storedAbove(host)) : [];
+    return [...this.claimsOf(host), ...guards];
+  }
+
+  /** The hosts whose requests the instance may get. */
+  hostsServedBy(id: number): string[] {
+    return this.claimsOfInstance(id).flatMap(({ host }) => [host, ...this.keptHostsByWildcard.get(host)]);
+  }
+
+  private storedAbove(host: string): HostRows {
+    return wildcardOf(host) === host ? NO_ROWS : this.storedOf(wildcardOf(host));
   }
 
   /** The hosts with routes that a certificate with this name covers. */
@@ -76,8 +114,22 @@ export class RouteRows {
     return this.unusedLeaves.get(projectId);
   }
 
-  /** @returns The hosts that the instance had or has. */
+  /** @returns The hosts that these locks cover. */
+  setKeptLocks(host: string, locks: readonly FormerRoute[]): string[] {
+    if (locks.length === 0) {
+      this.keptLocks.delete(host);
+      this.keptHostsByWildcard.delete(wildcardOf(host), host);
+    } else {
+      this.keptLocks.set(host, locks);
+      this.keptHostsByWildcard.add(wildcardOf(host), host);
+    }
+    return [host, ...this.hostsByWildcard.get(host), ...this.keptHostsByWildcard.get(host)];
+  }
+
+  /** @returns The hosts that the instance had or has, and those that depend on them. */
   setInstance(id: number, { claims, backends }: OfInstance): string[] {
+    const served = this.hostsServedBy(id);
+    const hasSameLocks = isDeepStrictEqual(wildcardLocks(this.claimsOfInstance(id)), wildcardLocks(claims));
     const before = this.claimsOfInstance(id).map(({ host }) => host);
     const after = claims.map(({ host }) => host);
     for (const host of before.filter((one) => !after.includes(one))) {
@@ -90,7 +142,8 @@ export class RouteRows {
     }
     if (claims.length === 0) this.instances.delete(id);
     else this.instances.set(id, { claims, backends });
-    return [...before, ...after];
+    const heirs = hasSameLocks ? [] : [...new Set([...before, ...after])].flatMap((host) => [...this.hostsByWildcard.get(host)]);
+    return [...served, ...this.hostsServedBy(id), ...heirs];
   }
 
   /** @param after Undefined: it is gone. @returns The names that it had or has, and the hosts that they cover. */

@@ -91,7 +91,7 @@ export class HostTable {
     }
     for (;;) {
       await this.index.caughtUp();
-      for (const id of this.backends.takeChanged()) due.add(this.index.rows.claimsOfInstance(id).map(({ host }) => host));
+      for (const id of this.backends.takeChanged()) due.add(this.index.rows.hostsServedBy(id));
       const hosts = due.take(LIGHT_SLICE);
       try {
         for (const host of hosts) this.updateHost(host, surroundings);
@@ -130,12 +130,12 @@ export class HostTable {
   }
 
   private ownIdsOf(host: string, self: number): number[] {
-    return this.index.rows.claimsOf(host).flatMap(({ nodeId, instanceId }) => (nodeId === self ? instanceId : []));
+    return this.index.rows.servedClaimsOf(host).flatMap(({ nodeId, instanceId }) => (nodeId === self ? instanceId : []));
   }
 
   private derive(host: string, surroundings: Surroundings): TableHost | undefined {
     const { rows } = this.index;
-    const claims = rows.claimsOf(host);
+    const claims = rows.servedClaimsOf(host);
     if (claims.length === 0) return undefined;
     const nowMs = clock.nowMs();
     const { candidates = [], served } = routedHost(rows, host, servingChoice(surroundings.caUrl, nowMs)) ?? {};
@@ -143,7 +143,8 @@ export class HostTable {
     const ownIds = this.ownIdsOf(host, surroundings.self);
     const reported = claims.flatMap(({ instanceId }) => rows.backendsOf(instanceId));
     const backends = [...reported, ...ownIds.flatMap((id) => this.backends.recordsOf(id))];
-    const stored = [claims, reported.filter(({ state }) => state === 'online'), served?.id, served?.fingerprint];
+    const own = rows.storedOf(host);
+    const stored = [own.claims, reported.filter(({ state }) => state === 'online'), served?.id, served?.fingerprint, ...own.kept];
     return {
       routes: routeTable({ ...surroundings, claims, backends }, this.entries.get(host)?.routes ?? [], nowMs),
       certificate: served,

@@ -205,13 +205,24 @@ test('an import gets its routes only when the original is gone, and shares one o
   expect(await importAs('web')).toBe(SHOP);
 });
 
-test('a rollback keeps later routes, and brings back only those that are free', async () => {
+test('a restore brings back no route that was removed, and neither does an import', async () => {
+  await set(home, 'web', `${SHOP},removed.localhost`);
+  await home.must('POST', 'instances/web/snapshots', { name: 's' });
+  const importAs = await exported();
+  await set(home, 'web', 'shop.localhost:3000,later.localhost');
+  await home.must('PUT', 'instances/web', { restore: 's' });
+  expect(await routesOf(home, 'web')).toBe(`${SHOP},later.localhost`);
+  await home.must('DELETE', 'instances/web');
+  expect(await importAs('web')).toBe(SHOP);
+});
+
+test('a rewind of policy keeps later routes, and brings back only those that are free', async () => {
   await set(home, 'web', `${SHOP},taken.localhost,given.localhost,free.localhost`);
   await home.must('POST', 'instances/web/snapshots', { name: 's' });
   await set(home, 'web', 'shop.localhost:3000,later.localhost');
   await set(away, 'rival', 'taken.localhost');
   await create('successor', { [KEY]: 'given.localhost' });
-  const answer = await home.ask('PUT', 'instances/web', { restore: 's' });
+  const answer = await home.ask('PUT', 'instances/web', { restore: 's', x_policy: 'rewind' });
   expect(await world.result(answer)).toBe('');
   expect(await routesOf(home, 'web')).toBe(`${SHOP},free.localhost,later.localhost`);
   const { metadata } = await world.slice.ok<{ metadata: ConfigMap }>('GET', answer.operation);
@@ -222,7 +233,7 @@ test('the rollback of an applied instance undoes the routes of the update', asyn
   await create('replica', { [KEY]: SHOP, [APPLY_KEYS.set]: `${home.name}/site /1.0/instances/replica` });
   await home.must('POST', 'instances/replica/snapshots', { name: 's' });
   await set(home, 'replica', 'later.localhost');
-  await home.must('PUT', 'instances/replica', { restore: 's' });
+  await home.must('PUT', 'instances/replica', { restore: 's', x_policy: 'rewind' });
   expect(await routesOf(home, 'replica')).toBe(SHOP);
 });
 

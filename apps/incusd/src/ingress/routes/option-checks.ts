@@ -1,6 +1,13 @@
 /** The options of a route as its status shows them. */
 import { isPassthrough } from '@incus/api/ingress/route-config.js';
-import { givenOptions, mergedOptions, parseRedirect, type RouteOptionName, type RouteOptions } from '@incus/api/ingress/route-options.js';
+import {
+  givenOptions,
+  LOCK_OPTIONS,
+  mergedOptions,
+  parseRedirect,
+  type RouteOptionName,
+  type RouteOptions,
+} from '@incus/api/ingress/route-options.js';
 import { routeUsersOf } from '@incus/api/ingress/route-passwords.js';
 import type { RouteCheck } from '@incus/api/ingress/route.js';
 import type { RouteClaim } from '@incus/db/repositories/ingress/routes.repository.js';
@@ -41,13 +48,17 @@ export function redirectCircle(rows: Pick<RouteRows, 'claimsOf'>, { host, path }
 /** @returns A warning if an instance does not get what its own options say. It names no instance, because the caller may not see all. */
 export function optionsProblem(sharers: readonly RouteClaim[], ofHost: readonly RouteClaim[]): RouteCheck | undefined {
   if (sharers.some(isPassthrough) && !isPassedThrough(ofHost)) {
-    const message = 'TLS is not passed through, because this host also has a route with a path, a password or a redirect';
-    return { status: 'warning', message, x_actions: [{ label: 'Remove that route, or use a different host' }] };
+    const message = 'TLS is not passed through, because this host has a password, a redirect, or a route or lock with a path';
+    return { status: 'warning', message, x_actions: [{ label: 'Remove that, or use a different host' }] };
   }
   const all = sharers.map((one) => mergedOptions([one]));
-  const differs = (name: RouteOptionName): boolean => name !== 'shared' && all.some((one) => one[name] !== all[0]?.[name]);
+  const differs = (name: RouteOptionName): boolean => {
+    // A lock outlasts the instance that has it.
+    const values = all.map((one) => one[name]).filter((value) => value !== undefined || !LOCK_OPTIONS.some((lock) => lock === name));
+    return name !== 'shared' && new Set(values).size > 1;
+  };
   const names = givenOptions(mergedOptions(sharers)).filter(differs);
   if (names.length === 0) return undefined;
-  const message = `Its instances differ in ${names.join(', ')}. For each option, the oldest instance that has it decides, and it ends with the last one`;
+  const message = `Its instances differ in ${names.join(', ')}. For each option, the oldest instance that has it decides`;
   return { status: 'warning', message, x_actions: [{ label: 'Give all instances of the route the same options' }] };
 }

@@ -1,5 +1,6 @@
 /** Who may set the options of routes, who sees them, and where they go with their instance. */
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import type { KeptRouteLock } from '@incus/api/ingress/route-locks.js';
 import type { Route } from '@incus/api/ingress/route.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
@@ -8,7 +9,7 @@ import { type Project, World } from '../../../../../test/fixtures/admission/worl
 const KEY = 'ingress.routes';
 const SHOP = 'shop.localhost';
 const PASSWORD = `${KEY}.${SHOP}.password`;
-const LOCKED = { [KEY]: SHOP, [PASSWORD]: 'ann:hunter2' };
+const LOCKED = { [KEY]: SHOP, [PASSWORD]: 'ann:hunter2-and-more' };
 
 let world: World;
 let home: Project;
@@ -67,12 +68,6 @@ test('the operator of one instance cannot change the options of a route that it 
   expect(await home.get('x-routes')).toMatchObject([{ options: { password: 'ann' } }]);
 });
 
-test('the plan of a deletion says that a shared route loses its lock', async () => {
-  await home.must('POST', 'instances', { name: 'next', source: { type: 'none' }, config: { [KEY]: SHOP } });
-  const plan = await world.slice.ok('POST', `/1.0/instances/web/x-plan?project=${home.name}`, { action: 'delete' });
-  expect(JSON.stringify(plan)).toContain('other instances serve it, without its password');
-});
-
 test('redirects that lead to each other fail', async () => {
   const circle = { [`${KEY}.a.localhost.redirect`]: 'b.localhost', [`${KEY}.b.localhost.redirect`]: 'https://a.localhost/' };
   expect(await set(away, 'rival', { [KEY]: 'a.localhost,b.localhost', ...circle })).toBe('');
@@ -118,15 +113,6 @@ test('options follow a move, and a copy gets none', async () => {
   expect(await keysOf(away, 'web')).toEqual(LOCKED);
 });
 
-test('a restore lifts no lock, and a route that returns has its own', async () => {
-  const old = { [`${KEY}.old.localhost.allow`]: 'private', [`${KEY}.${SHOP}.plain_http`]: 'true' };
-  expect(await set(home, 'web', { [KEY]: `${SHOP},old.localhost`, [PASSWORD]: '', ...old })).toBe('');
-  await home.must('POST', 'instances/web/snapshots', { name: 's' });
-  expect(await set(home, 'web', { ...LOCKED, ...Object.fromEntries(Object.keys(old).map((key) => [key, ''])) })).toBe('');
-  await home.must('PUT', 'instances/web', { restore: 's' });
-  expect(await keysOf(home, 'web')).toEqual({ ...LOCKED, [KEY]: `${SHOP},old.localhost`, ...old });
-});
-
 test('options of two times that do not fit together block no restore', async () => {
   expect(await set(home, 'web', { [PASSWORD]: '', [`${KEY}.${SHOP}.passthrough`]: 'true' })).toBe('');
   await home.must('POST', 'instances/web/snapshots', { name: 's' });
@@ -149,4 +135,68 @@ test('a private name takes only private visitors, unless its route allows others
   expect(await allowed()).toBe('private');
   await set(away, 'rival', { [`${KEY}.nas.lan.allow`]: 'any' });
   expect(await allowed()).toBe('any');
+});
+
+describe('a lock belongs to the name', () => {
+  const OPEN = { [KEY]: SHOP };
+  const create = (project: Project, name: string, config: ConfigMap) =>
+    project.attempt('POST', 'instances', { name, source: { type: 'none' }, config });
+  const usersOf = async (project: Project) =>
+    Object.fromEntries((await project.get<Route[]>('x-routes')).map(({ name, options }) => [name, options?.password ?? '']));
+  const unlock = async (project: Project, name: string) =>
+    (await world.slice.ask('DELETE', `/1.0/x-route-locks?project=${project.name}&route=${name}`)).error;
+
+  test('it covers the paths below it, also after its own route has ended, unless a path says that it is open', async () => {
+    const paths = ['api', 'hook', 'public'].map((path) => `${SHOP}/${path}`);
+    const open = { [`${KEY}.${paths[1]}.password`]: 'none', [`${KEY}.${paths[2]}.allow`]: 'any' };
+    expect(await create(home, 'api', { [KEY]: paths.join(), ...open })).toBe('');
+    await home.must('DELETE', 'instances/web');
+    expect(Object.values(await usersOf(home))).toEqual(['ann', '', '']);
+    expect((await home.get<Route[]>('x-routes'))[0]?.locked_by).toEqual([SHOP]);
+    expect([await unlock(home, SHOP), await unlock(home, SHOP)]).toEqual(['', expect.stringContaining('No lock is kept')]);
+    expect(Object.values(await usersOf(home))).toEqual(['', '', '']);
+  });
+
+  test('that of a wildcard covers its hosts', async () => {
+    expect(await create(home, 'one', { [KEY]: `one.${SHOP}` })).toBe('');
+    expect(await create(home, 'all', { [KEY]: `*.${SHOP}`, [`${KEY}.*.${SHOP}.password`]: 'bob:long enough now' })).toBe('');
+    expect(await usersOf(home)).toMatchObject({ [`one.${SHOP}`]: 'bob' });
+  });
+
+  test('it passes to a sharer, and to the next route of that name', async () => {
+    expect(await create(home, 'twin', OPEN)).toBe('');
+    await home.must('DELETE', 'instances/web');
+    expect(await keysOf(home, 'twin')).toEqual(LOCKED);
+    expect([await set(home, 'twin', { [KEY]: '' }), await keysOf(home, 'twin')]).toEqual(['', {}]);
+    expect(await home.get<KeptRouteLock[]>('x-route-locks')).toEqual([{ name: SHOP, project: home.name, allow: '', users: ['ann'] }]);
+    expect([await create(home, 'next', OPEN), await keysOf(home, 'next'), await home.get('x-route-locks')]).toEqual(['', LOCKED, []]);
+    expect([await set(home, 'next', { [PASSWORD]: '' }), await keysOf(home, 'next')]).toEqual(['', OPEN]);
+  });
+
+  test('a different project gets neither the lock nor an open route, and the operator of one instance not the name', async () => {
+    await home.must('POST', 'instances', { name: 'own', source: { type: 'none' } });
+    await home.must('DELETE', 'instances/web');
+    const ask = await userWith('taker', { role: 'operator', type: 'instance', project: home.name, name: 'own' });
+    expect(await world.result(ask('PATCH', `/1.0/instances/own?project=${home.name}`, { config: OPEN }))).toContain('you may not change');
+    expect(await set(away, 'rival', OPEN)).toContain('was locked in a different project');
+    expect(await set(away, 'rival', { ...OPEN, [`${KEY}.${SHOP}.allow`]: 'any' })).toBe('');
+    expect(await usersOf(away)).toEqual({ [SHOP]: '' });
+  });
+
+  test('that of a route of the server stays too', async () => {
+    const route = { [KEY]: 'kept.localhost', [`${KEY}.kept.localhost.to`]: '192.0.2.9' };
+    const allow = `${KEY}.kept.localhost.allow`;
+    const none = { [KEY]: '', [`${KEY}.kept.localhost.to`]: '', [allow]: '' };
+    expect([await setServer({ ...route, [allow]: '192.0.2.1' }), await setServer(none), await setServer(route)]).toEqual(['', '', '']);
+    expect(await world.slice.ok('GET', '/1.0')).toMatchObject({ config: { [allow]: '192.0.2.1' } });
+    expect([await setServer({ [allow]: '' }), await setServer(none)]).toEqual(['', '']);
+  });
+
+  test.each(['', 'rewind'])('a restore with the policy "%s" lifts none', async (x_policy) => {
+    expect(await set(home, 'web', { [PASSWORD]: 'none' })).toBe('');
+    await home.must('POST', 'instances/web/snapshots', { name: 's' });
+    expect(await set(home, 'web', LOCKED)).toBe('');
+    await home.must('PUT', 'instances/web', { restore: 's', x_policy });
+    expect(await keysOf(home, 'web')).toEqual(LOCKED);
+  });
 });

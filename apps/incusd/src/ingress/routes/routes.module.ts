@@ -1,5 +1,6 @@
 import { Module } from '@nestjs/common';
 import { ProxyModule } from '../proxy/proxy.module.js';
+import { KeptLocksService } from './kept-locks.service.js';
 import { RouteLogs } from './route-logs.js';
 import { RouteTrials } from './route-trials.js';
 import { RoutesController } from './routes.controller.js';
@@ -9,7 +10,7 @@ import { RouteIndexModule } from '../core/route-index.module.js';
 @Module({
   imports: [ProxyModule, RouteIndexModule],
   controllers: [RoutesController],
-  providers: [RouteLogs, RoutesService, RouteTrials],
+  providers: [KeptLocksService, RouteLogs, RoutesService, RouteTrials],
   exports: [RoutesService],
 })
 export class RoutesModule {}

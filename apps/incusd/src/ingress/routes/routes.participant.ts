@@ -1,6 +1,7 @@
 import { routeName } from '@incus/api/ingress/route-config.js';
-import { LOCK_OPTIONS, mergedOptions } from '@incus/api/ingress/route-options.js';
+import { hasLock } from '@incus/api/ingress/route-locks.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
+import { storesFormerRoutes } from '@incus/db/repositories/ingress/former-routes.repository.js';
 import { type RouteClaim, routeClaimsOfInstance } from '@incus/db/repositories/ingress/routes.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { type Change, effect, type Participant } from '../../core/changes/participant.js';
@@ -12,9 +13,8 @@ const kept = (view: View, { object }: Change<'instance'>) =>
 function afterDeletion(view: View, claim: RouteClaim): ChangeEffect {
   const name = routeName(claim);
   const others = claimsOfRoute(view, claim.project, claim).filter((other) => other.instanceId !== claim.instanceId);
-  if (others.length === 0) return effect('delete', 'route', name);
-  const lost = LOCK_OPTIONS.filter((option) => claim.options[option] && !mergedOptions(others)[option]);
-  return effect('keep', 'route', name, `other instances serve it${lost.length === 0 ? '' : `, without its ${lost.join(' and ')}`}`);
+  if (others.length > 0) return effect('keep', 'route', name, 'other instances serve it');
+  return effect('delete', 'route', name, hasLock(claim.options) && storesFormerRoutes(view) ? 'the name keeps its lock' : undefined);
 }
 
 /** Routes are a key of the instance, so this only adds them to plans. `instances/core/own-routes.ts` has the rules for copies and restores. */

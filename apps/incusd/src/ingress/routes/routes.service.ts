@@ -145,8 +145,8 @@ export class RoutesService implements OnModuleDestroy {
     const policy = routePolicyOf(readSettings(view));
     return routes.map((claims) => {
       const { host, path, project } = claims[0]!;
-      const ofHost = rows.claimsOf(host);
-      const present = ofHost.filter((claim) => claim.path === path && claim.project === project);
+      const ofHost = rows.servedClaimsOf(host);
+      const present = ofHost.filter((claim) => claim.path === path && claim.project === project && claim.servingPath === undefined);
       // The route may have gone since the list began.
       const sharers = present.length === 0 ? claims : present;
       const { backends, check } = backendsOf(claims);
@@ -155,7 +155,19 @@ export class RoutesService implements OnModuleDestroy {
       const checks = { proxy: proxyOf(host), dns, certificate: certificateOf(host), backend };
       const options = shownOptions(sharers, ofHost, policy);
       const url = routeUrl({ host, path }, settings);
-      return { name: routeName({ host, path }), host, path, project, url, options, backends, status: statusOf(checks), checks };
+      const lockedBy = present[0]?.lockedBy;
+      return {
+        name: routeName({ host, path }),
+        host,
+        path,
+        project,
+        url,
+        options,
+        ...(lockedBy && { locked_by: lockedBy }),
+        backends,
+        status: statusOf(checks),
+        checks,
+      };
     });
   }
 }

@@ -2,11 +2,14 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { routeName, ROUTES_KEY, ROUTES_MAX, routesExcept, routesOf, type RouteSpec, withRoutes } from '@incus/api/ingress/route-config.js';
+import { isLocking, type Lock, lockIn } from '@incus/api/ingress/route-locks.js';
+import { LOCK_OPTIONS, mergedOptions, type RouteOptions } from '@incus/api/ingress/route-options.js';
 import type { InstancesPost } from '@incus/api/instances/instance.js';
 import { APPLY_KEYS } from '@incus/api/server/apply.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { HostRules } from '@incus/db/repositories/admission/route-claims.js';
+import { findFormerRoute, lockSourcesOf } from '@incus/db/repositories/ingress/former-routes.repository.js';
 import { routeClaimsOfProject } from '@incus/db/repositories/ingress/routes.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { isHeldByAnother } from '@incus/db/repositories/networks/nic-addresses.repository.js';
@@ -14,7 +17,8 @@ import { getProject } from '@incus/db/repositories/projects/projects.repository.
 import type { View } from '@incus/db/store/store.js';
 import type { Caller } from '../../core/access/caller.js';
 import { sharedHostRefusal } from '../../core/access/route-rights.js';
-import { findStack } from '@incus/db/repositories/stacks/stacks.repository.js';
+import { findStack, type Written } from '@incus/db/repositories/stacks/stacks.repository.js';
+import type { Rewind } from './policy-rewinds.js';
 
 export interface LostRoute {
   readonly name: string;
@@ -69,31 +73,59 @@ export function withOwnRoutes<Put extends { readonly config: ConfigMap }>(view: 
   return { ...put, config: withRoutes(put.config, routesOf(own.config)) };
 }
 
+const REMOVED = 'It was removed. Add it again with "incus route add"';
+
 /** For a new instance from an export, a backup, a pool or a different server. Beside its original it is a copy. */
 export function routesForArrival(view: View, caller: Caller, config: ConfigMap, taker: Taker): RoutedConfig {
   if (config[ROUTES_KEY] && isOfOtherInstance(view, config)) return routesForCopy(config, config);
-  return withAvailableRoutes(view, caller, config, taker);
+  const routes = routesOf(config);
+  // Validation refuses a list that is too long.
+  const removed = routes.length > ROUTES_MAX ? [] : routes.filter((route) => findFormerRoute(view, taker.project, route)?.isRemoved);
+  const wanted = removed.length === 0 ? config : withRoutes(config, routesExcept(routes, removed));
+  const result = withAvailableRoutes(view, caller, wanted, taker);
+  return { ...result, lostRoutes: [...result.lostRoutes, ...lost(removed, REMOVED)] };
 }
 
 /**
- * For the restore of a snapshot, or of a backup in place. The routes that were added since stay, except those that `incus apply` has
- * written: the rollback of a stack must undo the whole update.
+ * For the restore of a snapshot, or of a backup in place. The instance keeps its routes and their locks, with the ports and the other
+ * options of `config`. The rollback of a stack also undoes what the files of its update have added and removed.
  */
-export function routesForRollback(view: View, caller: Caller, config: ConfigMap, instance: InstanceRecord): RoutedConfig {
+export function routesForRollback(view: View, caller: Caller, config: ConfigMap, instance: InstanceRecord, rewind: Rewind): RoutedConfig {
   const mark = instance.config[APPLY_KEYS.set] ?? '';
-  const later = routesExcept(routesOf(instance.config), routesOf(config));
-  const applied = mark === '' ? [] : appliedRoutes(view, mark, later);
-  const wanted = withRoutes(config, [...routesOf(config), ...routesExcept(later, applied)]);
+  const present = routesOf(instance.config);
+  const later = routesExcept(present, routesOf(config));
+  const gone = routesExcept(routesOf(config), present);
+  const files = mark !== '' && (rewind === 'rollback' || rewind === 'everything') ? writtenRoutes(view, mark) : undefined;
+  const applied = files === undefined ? [] : later.filter((route) => files.now === undefined || isWritten(route, files.now));
+  const wasDropped = (route: RouteSpec): boolean => isWritten(route, files?.before) && !isWritten(route, files?.now);
+  const removed = rewind === 'everything' ? [] : gone.filter((route) => !wasDropped(route));
+  const earlier = routesExcept(routesOf(config), removed).map((route) => {
+    const now = present.find((one) => routeName(one) === routeName(route));
+    return now === undefined ? route : { ...route, options: withPresentLock(route.options ?? {}, now.options ?? {}, rewind) };
+  });
+  const wanted = withRoutes(config, [...earlier, ...routesExcept(later, applied)]);
   const result = withAvailableRoutes(view, caller, wanted, { project: instance.project, mayShare: mark !== '' }, instance);
-  return { ...result, lostRoutes: [...result.lostRoutes, ...lost(applied, 'It was added later')] };
+  return { ...result, lostRoutes: [...result.lostRoutes, ...lost(applied, 'It was added later'), ...lost(removed, REMOVED)] };
 }
 
-/** Without a record of what the set has written, all routes count as its own. @param mark `PROJECT/SET LINK` */
-function appliedRoutes(view: View, mark: string, routes: readonly RouteSpec[]): readonly RouteSpec[] {
-  const [, project = '', set = '', link = ''] = /^([^/]+)\/(.+) (\S+)$/.exec(mark) ?? [];
-  const written = findStack(view, project, set)?.written[link];
-  return written === undefined ? routes : routes.filter((route) => written.routes?.includes(routeName(route)));
+/** Even a rewind of policy lifts no lock, and brings back no password that was replaced. */
+function withPresentLock(earlier: RouteOptions, present: RouteOptions, rewind: Rewind): RouteOptions {
+  const staying = LOCK_OPTIONS.filter((option) => rewind !== 'everything' || isLocking(option, present[option]));
+  return { ...earlier, ...Object.fromEntries(staying.map((option) => [option, present[option] ?? ''])) };
 }
+
+const isWritten = (route: RouteSpec, written: Written | undefined): boolean => written?.routes?.includes(routeName(route)) === true;
+
+/** What the files of a stack say of an instance, now and at the checkpoint that is being restored. @param mark `PROJECT/SET LINK` */
+function writtenRoutes(view: View, mark: string): Readonly<Record<'now' | 'before', Written | undefined>> {
+  const [, project = '', set = '', link = ''] = /^([^/]+)\/(.+) (\S+)$/.exec(mark) ?? [];
+  const stack = findStack(view, project, set);
+  return { now: stack?.written[link], before: stack?.checkpoints.open?.written[link] };
+}
+
+/** It is newer than the lock that a route brings along. */
+const lockOfName = (view: View, project: string, route: RouteSpec): Lock =>
+  lockIn(mergedOptions(lockSourcesOf(view, project, route.host).filter((source) => routeName(source) === routeName(route))));
 
 /** Leaves out the routes that would be refused, so that no name blocks the data. */
 function withAvailableRoutes(
@@ -112,7 +144,10 @@ function withAvailableRoutes(
   const ofOthers = routeClaimsOfProject(view, project).filter(({ instanceId }) => instanceId !== own?.id);
   let room = Math.min(ROUTES_MAX, limit - ofOthers.length) - (wanted.length - added.length);
   const obstacleOf = (route: RouteSpec): string | undefined => {
-    const refusal = rules.refusal(project, route.host, own?.id) ?? sharedHostRefusal(view, caller, project, route.host);
+    const refusal =
+      rules.refusal(project, route.host, own?.id) ??
+      rules.lockRefusal(project, route.host, wanted) ??
+      sharedHostRefusal(view, caller, project, route.host);
     if (refusal !== undefined) return refusal.message;
     if (!mayShare && ofOthers.some(({ host, path }) => host === route.host && path === route.path))
       return 'A different instance has it now';
@@ -124,7 +159,9 @@ function withAvailableRoutes(
     if (reason === undefined) room--;
     else lostRoutes.push({ name: routeName(route), reason });
   }
-  const kept = wanted.filter((route) => !lostRoutes.some(({ name }) => name === routeName(route)));
+  const kept = wanted
+    .filter((route) => !lostRoutes.some(({ name }) => name === routeName(route)))
+    .map((route) => (added.includes(route) ? { ...route, options: { ...route.options, ...lockOfName(view, project, route) } } : route));
   return { config: withRoutes(config, kept), lostRoutes };
 }
 

@@ -49,7 +49,8 @@ export function withPresentPolicy(instance: InstanceRecord, earlier: ConfigMap, 
   const kept = new Set([...stays, ...present.filter((family) => rewinds !== 'the rest' && !rewinds.some((one) => one === family))]);
   const keepsFailover = rewinds !== 'the rest' && wouldEndFailover(instance, earlier);
   const isKept = (key: string): boolean => {
-    if (roleOfKey(key) === 'visitors') return kept.has('visitors') && Boolean(instance.config[key]);
+    // `routesForRollback` has decided on these, with their routes.
+    if (roleOfKey(key) === 'visitors') return false;
     return kept.has(roleOfKey(key)) || (keepsFailover && key === EVACUATE_KEY);
   };
   const config = Object.fromEntries([

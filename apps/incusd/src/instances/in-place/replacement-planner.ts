@@ -93,7 +93,7 @@ export class ReplacementPlanner {
     );
     const pool = rootPool(instance.expandedDevices) ?? '';
     const saved = filtered(keysOfType(type, container.config), (key) => !isOfThePast(key));
-    const { config, lostRoutes } = routesForRollback(view, caller, saved, instance);
+    const { config, lostRoutes } = routesForRollback(view, caller, saved, instance, rewind);
     const plain = restoredFrom(view, instance, { ...container, config, devices: withRootDisk(container, { pool, profiles }) }, rewind);
     const own = {
       config: merged(plain.config, overrides.config),

@@ -104,7 +104,7 @@ export class RestorePlanner {
     }
     if (stateful && !snapshot.stateful) throw invalid('Stateful snapshot restore requested but snapshot is stateless');
     const { config, lostRoutes } = this.store.readNow((view) =>
-      routesForRollback(view, caller, (diskOnly ? instance : snapshot).config, instance),
+      routesForRollback(view, caller, (diskOnly ? instance : snapshot).config, instance, rewind),
     );
     const restored = diskOnly
       ? nextGeneration(instance)

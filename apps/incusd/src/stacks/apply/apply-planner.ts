@@ -12,6 +12,7 @@ import {
   type ApplyPost,
 } from '@incus/api/server/apply.js';
 import { hideUrlSecrets } from '@incus/base/url-secrets.js';
+import { withPresentLocks } from '@incus/api/ingress/route-locks.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { findStack, type Written } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -155,7 +156,7 @@ export class ApplyPlanner {
         unchanged: Math.max(0, tasks.length - changes.length - errors.length),
         errors: withoutSequels(errors),
         notes: scene.notes,
-        ...(errors.length === 0 && scene.read((view) => routesOfObjects(view, objects))),
+        ...(errors.length === 0 && routesOfObjects(scene, objects)),
       };
       const { checkpointed } = scene;
       if (errors.length > 0)
@@ -206,7 +207,9 @@ export class ApplyPlanner {
     claim(scene, wanted, found, mark);
     const own = scene.facts.isPartial ? presumedWritten(found, false) : written && (written[url] ?? presumedWritten(found, isOwn));
     const limited = limits.add(wanted, found);
-    const merged = own === undefined ? limited : withForeign(limited, found, own);
+    const whole = own === undefined ? limited : withForeign(limited, found, own);
+    // A line that leaves a file opens no route, also with --exact.
+    const merged = { ...whole, config: withPresentLocks(whole.config, found.config) };
     noteAdditions(scene, found, limited, merged);
     const outcome = await found.update(merged, wanted);
     return outcome && allowed(scene, 'update', wanted, outcome);

@@ -17,12 +17,14 @@ import {
   routesOf,
   type RouteSpec,
 } from '@incus/api/ingress/route-config.js';
+import { LOCK_OPTIONS } from '@incus/api/ingress/route-options.js';
 import { restrictedBy } from '@incus/api/projects/project-remedies.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { CapturedChange } from '../../store/capture.js';
 import type { CommitCheck, View } from '../../store/store.types.js';
+import { keptLocksOfHost, lockSourcesOf } from '../ingress/former-routes.repository.js';
 import {
   type DomainGrant,
   hasRouteClaims,
@@ -74,6 +76,20 @@ export class HostRules {
     );
   }
 
+  /**
+   * A project never gets the lock of a different one, whose users it would let in. So it must say itself who may visit such a host.
+   * @param routes All that the instance will have.
+   */
+  lockRefusal(project: string, host: string, routes: readonly RouteSpec[]): Fault | undefined {
+    if (!keptLocksOfHost(this.view, host).some((kept) => kept.project !== project && this.isGranted(kept.project, host))) return undefined;
+    const own = [...routes, ...lockSourcesOf(this.view, project, host)].filter((source) => source.host === host);
+    if (own.some(({ options }) => LOCK_OPTIONS.some((option) => options?.[option]))) return undefined;
+    return conflict(
+      `Host ${quote(host)} was locked in a different project, and would be open here. Give its route the option "password" or "allow"`,
+      because('in-use', FIELD, { label: 'As an administrator, find that lock', command: 'incus route lock list --all-projects' }),
+    );
+  }
+
   /** The longest domain decides. A wildcard also needs each granted domain that it would answer for. */
   isGranted(project: string, host: string): boolean {
     const has = ({ domain }: DomainGrant): boolean => this.grants.some((one) => one.domain === domain && one.project === project);
@@ -103,11 +119,18 @@ export class HostRules {
   }
 }
 
-function requireHosts(view: View, claims: readonly { project: string; host: string }[], instanceId: number | undefined): void {
-  if (claims.length === 0) return;
+interface Claimant {
+  readonly project: string;
+  /** Undefined for a new instance. */
+  readonly id: number | undefined;
+  /** All that it will have. */
+  readonly routes: readonly RouteSpec[];
+}
+
+function requireHosts(view: View, added: readonly RouteSpec[], { project, id, routes }: Claimant): void {
   const rules = new HostRules(view);
-  for (const { project, host } of claims) {
-    const refusal = rules.refusal(project, host, instanceId);
+  for (const { host } of added) {
+    const refusal = rules.refusal(project, host, id) ?? rules.lockRefusal(project, host, routes);
     if (refusal !== undefined) throw refusal;
   }
 }
@@ -129,18 +152,14 @@ export function changedRoutes(after: ConfigMap, before: ConfigMap = {}): RouteSp
 
 /** For the routes in the server's own configuration. @throws Fault `invalid` or `conflict` */
 export function requireServerRoutesAllowed(view: View, before: ConfigMap, after: ConfigMap): void {
-  const added = addedRoutes(after, before).map(({ host }) => ({ project: 'default', host }));
-  requireHosts(view, added, SERVER_ID);
+  const added = addedRoutes(after, before);
+  if (added.length > 0) requireHosts(view, added, { project: 'default', id: SERVER_ID, routes: routesOf(after) });
 }
 
 /** @throws Fault `invalid` or `conflict` */
 export function requireRoutesAllowed(view: View, { before, after: { project, config } }: Change<JudgedInstance>): void {
   const added = addedRoutes(config, before?.project === project ? before.config : undefined);
-  requireHosts(
-    view,
-    added.map(({ host }) => ({ project, host })),
-    before?.id,
-  );
+  if (added.length > 0) requireHosts(view, added, { project, id: before?.id, routes: routesOf(config) });
 }
 
 function claimingInstances({ table, before, after }: CapturedChange): number[] {
@@ -157,8 +176,9 @@ export const HOSTS_HAVE_ONE_PROJECT: CommitCheck = {
     const keyOf = ({ projectId, host }: RouteClaim): string => `${projectId} ${host}`;
     for (const id of new Set(changes.flatMap(claimingInstances))) {
       const known = new Set(routeClaimsOfInstance(before, id).map(keyOf));
-      const added = routeClaimsOfInstance(after, id).filter((claim) => !known.has(keyOf(claim)));
-      requireHosts(after, added, id);
+      const routes = routeClaimsOfInstance(after, id);
+      const added = routes.filter((claim) => !known.has(keyOf(claim)));
+      if (added[0] !== undefined) requireHosts(after, added, { project: added[0].project, id, routes });
     }
   },
 };

@@ -1,6 +1,5 @@
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import { config } from '../../entities/all.js';
 import { remembered } from '../../store/remembered.js';
 import type { Tx, View } from '../../store/store.js';
 
@@ -22,12 +21,14 @@ export const readSettings = (view: View): ServerConfigValues => new ServerConfig
 export const globalConfigNow = remembered(readSettings);
 
 /** An empty value removes a key. */
-export async function writeServerConfig(tx: Tx, changes: ConfigMap): Promise<void> {
+export function patchServerConfig(tx: Tx, changes: ConfigMap): void {
   for (const [key, value] of Object.entries(changes)) {
-    await tx.manager.delete(config, { key });
-    if (value !== '') await tx.manager.insert(config, { id: tx.nextId('config'), key, value });
+    tx.run('DELETE FROM config WHERE key = ?', key);
+    if (value !== '') tx.run('INSERT INTO config (id, key, value) VALUES (?, ?, ?)', tx.nextId('config'), key, value);
   }
 }
+
+export const writeServerConfig = async (tx: Tx, changes: ConfigMap): Promise<void> => patchServerConfig(tx, changes);
 
 /** What the MAC addresses of bridges and routers derive from. Undefined: the fingerprint of the certificate that clients see. */
 export const findMacSeed = (view: View): string | undefined =>

@@ -25,10 +25,10 @@ local function address_of(txn)
   return ((txn:get_var("txn.address") or ""):gsub("^00000000000000000000FFFF", ""))
 end
 
-local function is_within(txn, ranges)
+local function is_within(txn, ranges, is_exact)
   local address = address_of(txn)
   for low, high in ranges:gmatch("(%x+)-(%x+)") do
-    if #low == #address and low <= address and address <= high then return true end
+    if #low == #address and low <= address and address <= high and (low == high or not is_exact) then return true end
   end
   return false
 end
@@ -113,6 +113,9 @@ end
 
 local function refusal_of(txn, id, options)
   if options.ranges ~= "" and not is_within(txn, options.ranges) then return "stranger" end
+  -- A tunnel in a private subnet brings visitors from anywhere. Only a list that has its very address means it.
+  local is_masked = txn:get_var("txn.masked") and is_within(txn, "${rangesText(PRIVATE_SUBNETS)}")
+  if options.ranges ~= "" and is_masked and not is_within(txn, options.ranges, true) then return "masked" end
   if options.users == "" then return end
   if not (txn.f:req_fhdr("authorization") or ""):lower():find("^basic ") then return "login" end
   -- An IPv6 visitor has a whole subnet.

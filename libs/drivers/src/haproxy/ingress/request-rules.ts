@@ -31,12 +31,16 @@ const CHALLENGES = '/.well-known/acme-challenge/';
 const IS_VALID_HOST = "{ req.fhdr(host) -m reg '^[-_.a-zA-Z0-9]+(:[0-9]{0,5})?$' }";
 const HOST = 'req.fhdr(host),field(1,:),lower,rtrim(.)';
 
+/** A tunnel or a proxy names its visitor in one of these. */
+const FORWARDING_HEADERS = ['x-forwarded-for', 'forwarded', 'x-real-ip', 'cf-connecting-ip', 'true-client-ip'];
+
 const hasEntry = (key: string): string => `{ ${key},map(${TARGETS_MAP}) -m found }`;
 
 const sessionRules = ({ settings }: ProxyShape): string[] => [
   'acl relayed var(sess.member) -m found',
   'acl retried so_name -m str retry',
   'acl fronted var(sess.front) -m found',
+  ...FORWARDING_HEADERS.map((name) => `acl forwarded req.fhdr(${name}) -m found`),
   ...addressAcl('near', 'src', PRIVATE_SUBNETS),
   // Only the relay's name asks for a client certificate.
   'tcp-request session set-var(sess.member) int(1) if { ssl_c_used } { ssl_c_verify 0 } || retried',
@@ -55,7 +59,7 @@ const SHORTCUT = [
   'acl placed var(txn.to) -m found',
   'acl upgrade req.fhdr(upgrade) -m found',
   `http-request set-var(txn.to) var(sess.name),map(${DIRECT_MAP}) if { req.fhdr(host),strcmp(sess.name) -m int 0 } { path_reg '^/([^.]|$)' } !upgrade`,
-  'http-request allow if placed { var(sess.private) -m found } || placed !{ var(txn.to) -m end |private }',
+  'http-request allow if placed !{ var(txn.to) -m end |private } || placed { var(sess.private) -m found } !forwarded',
   'http-request unset-var(txn.to)',
 ];
 
@@ -83,13 +87,15 @@ const CHALLENGE = [
 /** The last address in `X-Forwarded-For` that is not trusted. What cannot be read counts as a stranger's. */
 function clientRules({ trustedProxies = [], proxyProtocol }: ProxyShape['settings']): string[] {
   if (trustedProxies.length === 0 || proxyProtocol) return [];
-  const steps = Array.from({ length: PROXIES_MAX }, (_, at) => at + 1).map(
-    (hops) =>
-      `http-request set-var(txn.client) req.hdr(x-forwarded-for,-${hops}) if fronted names_proxy { req.hdr_cnt(x-forwarded-for) ge ${hops} }`,
+  const steps = Array.from({ length: PROXIES_MAX }, (_, at) => at + 1).flatMap((hops) =>
+    [`set-var(txn.hops) int(${hops})`, `set-var(txn.client) req.hdr(x-forwarded-for,-${hops})`].map(
+      (action) => `http-request ${action} if fronted names_proxy { req.hdr_cnt(x-forwarded-for) ge ${hops} }`,
+    ),
   );
   return [
     ...addressAcl('names_proxy', 'var(txn.client)', trustedProxies),
     ...steps,
+    'http-request set-var(txn.masked) int(1) if fronted { req.hdr_cnt(x-forwarded-for),sub(txn.hops) -m int gt 0 }',
     "http-request set-var(txn.client) var(txn.client),field(1,:) if fronted { var(txn.client) -m reg '^[0-9.]+:[0-9]+$' }",
     `http-request set-var(txn.client) 'var(txn.client),word(1,"[]")' if fronted { var(txn.client) -m beg [ }`,
     'http-request set-var(txn.client) str(0.0.0.0) if fronted !{ var(txn.client),ipmask(32,128) -m found }',
@@ -135,6 +141,9 @@ const HEADERS = [
   `http-request set-var(txn.trial) int(1) if has_token relayed || has_token { str(trial),map(${TARGETS_MAP}),concat(,txn.id),sha2,hex,strcmp(txn.token) -m int 0 }`,
   // A trial names the port, so that it misses the shortcut.
   'http-request set-header host %[var(txn.host)] if trial',
+  // The address of a proxy that is not trusted says nothing about its visitor.
+  'acl masked var(txn.masked) -m found',
+  'http-request set-var(txn.masked) int(1) if !relayed !fronted forwarded',
   ...forwarding('txn.client', '%[var(txn.scheme)]').map((rule) => `${rule} unless relayed`),
   `http-request add-header ${TRIAL_HEADER} 1 if trial !relayed`,
   `http-request add-header ${HOP_HEADER} 1 if relayed`,
@@ -156,6 +165,7 @@ const VISITORS = [
   `http-request set-var(txn.answer) str(stranger) if ${hasFlag('privateVisitors')} !private_visitor !trial`,
   `http-request set-var(txn.answer) str(stranger) if ${hasFlag('localVisitors')} !local_visitor !relayed !trial !{ src_is_local }`,
   `http-request set-var(txn.answer) str(stranger) if ${hasFlag('localVisitors')} !local_visitor fronted`,
+  `http-request set-var(txn.answer) str(masked) if !answered masked ${hasFlag('privateVisitors')} || !answered masked ${hasFlag('localVisitors')}`,
   `http-request set-var(txn.answer) str(undecided) if !answered ${hasFlag('scripted')} || !answered { str(host.),concat(,txn.host),map(${TARGETS_MAP}) -m str locked }`,
   'http-request set-var(txn.address) req.hdr_ip(x-forwarded-for),hex if answered',
   `http-request lua.admit if ${answers('undecided')}`,
@@ -163,6 +173,7 @@ const VISITORS = [
   `http-request lua.redirect if ${answers('redirect')}`,
   `http-request lua.login if ${answers('login')}`,
   `${answer(403, 'This route does not take visitors from your address.')} if ${answers('stranger')}`,
+  `${answer(403, 'This route does not take visitors through a proxy that is not in ingress.trusted_proxies.')} if ${answers('masked')}`,
   `${answer(429, 'Too many wrong passwords. Try again in a minute.')} if ${answers('guessing')}`,
   `${LEAVES_ROUTE} if ${answers('ambiguous')}`,
   `${UNAVAILABLE} if answered`,

@@ -12,6 +12,8 @@ export interface Handling {
   /** A URL. Empty: none. */
   readonly redirect: string;
   readonly stripsPath: boolean;
+  /** What is stripped or redirected, if that is not the whole path of the route. */
+  readonly prefix?: string;
   /** An empty value removes the header. */
   readonly headers: readonly (readonly [name: string, value: string])[];
   readonly servesPlain: boolean;

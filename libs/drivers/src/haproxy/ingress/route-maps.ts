@@ -80,7 +80,7 @@ export function routeMaps(all: readonly ProxiedRoute[], { thumbprint, ordered = 
     if (locked.has(host) && !routes.get(lockKey)?.endsWith('locked'))
       routes.set(lockKey, `${id}|${isLocked(handling) ? 'locked' : 'open'}`);
     const hasScript = flags.includes(FLAGS.scripted) || flags.includes(FLAGS.changesResponse);
-    const options = hasScript ? optionsText(handling, name.slice(host.length)) : '';
+    const options = hasScript ? optionsText(handling, handling.prefix ?? name.slice(host.length)) : '';
     // HAProxy would refuse the entry, and all changes after it. Without it, only this route answers 503.
     if (hasScript && options.length <= ENTRY_BYTES_MAX) places.set(`options.${id}`, options);
     for (const [index, target] of targets.entries()) places.set(`${index}.any.${id}`, targetText(target));

@@ -7,6 +7,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import type { REMOVED_SETTINGS } from '@incus/api/values/removed-keys.js';
 import { endlessTokens, openSso, refusedCertificates, restrictedClients, rootRoles } from './access-steps.js';
+import { routesBelowLocks, routesWithVisitorLists, weakRoutePasswords } from './route-steps.js';
 import { PREVIOUS, type ServerFacts } from './server-facts.js';
 import { containersWithSubvolumes, unlimitedContainers } from './size-steps.js';
 
@@ -128,6 +129,22 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     title: 'Tenants cannot create btrfs subvolumes',
     action: 'Restart them after the upgrade.',
     find: (facts) => containersWithSubvolumes(facts).map(nameOf),
+  },
+  {
+    title: 'A lock covers the routes below its name',
+    action: 'Give the option allow=any to each route that must stay open.',
+    find: routesBelowLocks,
+  },
+  { title: 'A restore brings back no removed route', action: 'Add --rewind-policy to scripts that rely on it.' },
+  {
+    title: 'A new password of a route needs 12 characters',
+    action: 'Replace shorter ones in Compose files and scripts.',
+    find: weakRoutePasswords,
+  },
+  {
+    title: 'Forwarded requests are not private',
+    action: 'If a tunnel or a proxy is in front of these routes, add it to ingress.trusted_proxies.',
+    find: routesWithVisitorLists,
   },
   {
     title: 'Private names refuse public visitors',
