@@ -86,7 +86,7 @@ type NicCost = Record<'reply' | 'known' | 'daemons' | 'dnsmasqs', number>;
 
 export async function nicRows(bench: MeshBench): Promise<Row[]> {
   const { nics } = bench.sizes;
-  bench.ok('network', 'create', 'large', '--type=mesh', ...networkKeys(`${LARGE_GATEWAY}/16`));
+  bench.ok('network', 'create', 'large', '--type=mesh', 'mesh.encrypted=false', ...networkKeys(`${LARGE_GATEWAY}/16`));
   await fill(bench, 0, FEW_NICS);
   const few = await nicCosts(bench);
   await fill(bench, FEW_NICS, nics);

@@ -44,7 +44,6 @@ scenario('a mesh network', { from: 'initialized' }, (server) => {
       const within = [server.emulator.path('lan'), 'unshare', '--mount', 'sh', join(ROOT, 'tools/own-network.sh')];
       neighbour = await TestDaemon.start({ name: 'neighbour', within });
       neighbour.ok(await invite(server, 'neighbour', NEIGHBOUR_ADDRESS), { timeoutMs: 600_000 });
-      await server.ok('incus network set net0 mesh.encrypted=true');
       // From here on the LAN carries no plain VXLAN.
       const rule = 'udp dport 4789 drop';
       const filter = await server.lan(`nft 'table inet lan {

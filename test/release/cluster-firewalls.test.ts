@@ -44,7 +44,7 @@ beforeAll(async () => {
     '--preseed',
   );
   server.neighbour.ok(`${shellCommand('echo', JSON.stringify({ cluster }))} | ${init}`);
-  server.incus('network create net0 --type=mesh ipv4.address=10.74.0.1/24 ipv6.address=none raw.dnsmasq=no-resolv');
+  server.incus('network create net0 --type=mesh mesh.encrypted=false ipv4.address=10.74.0.1/24 ipv6.address=none raw.dnsmasq=no-resolv');
 });
 
 afterAll(async () => {

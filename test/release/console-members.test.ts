@@ -46,7 +46,6 @@ withBrowser('mesh networks and reboots in the console', () => {
     await admin.fill('Name', 'net0');
     await admin.select('Type', 'mesh');
     await admin.fill('IPv4 gateway', '10.50.0.1/24');
-    await admin.page.getByLabel('Encrypt the traffic between members').check();
     await admin.inspect('mesh-create');
     await admin.submit();
     expect(ok('network', 'get', 'net0', 'mesh.encrypted')).toBe('true');

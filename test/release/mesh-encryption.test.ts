@@ -45,12 +45,7 @@ beforeAll(async () => {
   await mesh.launch('c1', 'm1');
   await mesh.launch('c2', 'm2');
 });
-afterAll(async () => {
-  for (const server of SERVERS) await pair.member(server).crash();
-  // wireguard-go ends with its interface.
-  for (const server of SERVERS) mesh.onHost(server, `ip link del ${linkOf(server, 'mwg')}`);
-  await mesh.dispose();
-});
+afterAll(() => mesh.dispose());
 
 test('one key takes plain VXLAN off the LAN, and running instances get the smaller MTU', async () => {
   startCapture();
@@ -92,7 +87,7 @@ test('health names a firewall that drops WireGuard, or VXLAN inside it', () => {
 });
 
 test('a second network shares the interface, and a port that is in use is refused', () => {
-  pair.ok('network', 'create', 'net1', '--type=mesh', 'ipv4.address=10.78.0.1/24', 'ipv6.address=none', 'mesh.encrypted=true');
+  pair.ok('network', 'create', 'net1', '--type=mesh', 'ipv4.address=10.78.0.1/24', 'ipv6.address=none');
   expect(onHost('m1', 'ip -o link').match(/: mwg/g)).toHaveLength(1);
   expect(meshFindings()).toEqual([]);
   expect(pair.refusal('network', 'set', 'net1', 'mesh.encryption.port=4789')).toContain('UDP port 4789 is in use');
@@ -153,7 +148,7 @@ test('without WireGuard nothing is sent, until the daemon is back', async () => 
 });
 
 test('turning it off leaves no interface, and a removed member is no peer', async () => {
-  pair.ok('network', 'unset', 'net0', 'mesh.encrypted');
+  pair.ok('network', 'set', 'net0', 'mesh.encrypted=false');
   await mesh.untilReaches('c1', 'c2');
   expect(SERVERS.map((server) => linkOf(server, 'mwg'))).toEqual(['', '']);
   pair.ok('network', 'set', 'net0', 'mesh.encrypted=true');

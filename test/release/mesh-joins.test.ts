@@ -88,7 +88,7 @@ test('a server joins only when the addresses of its instances are free, and they
 test('a hot-plugged NIC has the MTU of the network', () => {
   ok(m1, 'network create net1 --type=mesh ipv4.address=10.78.0.1/24 ipv6.address=none raw.dnsmasq=no-resolv');
   ok(m1, 'config device add c2 eth1 nic network=net1');
-  expect(sh('c2', 'cat /sys/class/net/eth1/mtu').stdout.trim()).toBe('1450');
+  expect(sh('c2', 'cat /sys/class/net/eth1/mtu').stdout.trim()).toBe('1370');
 });
 
 test('a floating address is held only while it has a target', async () => {
@@ -107,7 +107,7 @@ test('a VM keeps its connections with a container and through a forward when it 
   // A connection that enters at the VM's own member would end with the migration.
   execFileSync('ip', ['-n', lan.machine(CLIENT), 'route', 'add', ROUTED, 'via', lan.address(0)]);
   await untilWorks('v1', 'ping -c1 -W1 c1');
-  expect(sh('v1', 'cat /sys/class/net/eth0/mtu').stdout.trim()).toBe('1450');
+  expect(sh('v1', 'cat /sys/class/net/eth0/mtu').stdout.trim()).toBe('1370');
   await untilWorks('v1', 'nc -ll -p 80 -e cat </dev/null >/dev/null 2>&1 & netstat -ltn | grep :80');
   const { pid } = JSON.parse(ok(m1, 'query /1.0/instances/c1/state')) as { pid: number };
   const connections = [connect(['nsenter', '--net', `--target=${pid}`], '10.77.0.9'), connect(lan.on(CLIENT), ROUTED)];

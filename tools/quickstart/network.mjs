@@ -27,5 +27,5 @@ Make "modprobe vxlan" work: after an update of the kernel, reboot; in a containe
   say('c1 reaches c2 on a different member by name');
   const ping = ['exec', 'c1', '--', 'ping', '-4', '-c', '1', '-W', '2', 'c2'];
   if (await until(() => daemon.incus(ping, { mayFail: true }).status === 0, REACH_MS, 200)) return daemon.shown(ping);
-  console.log(`c2 does not answer. A firewall of this host may drop UDP port 4789 on the members' bridge. See "incus cluster health".`);
+  console.log(`c2 does not answer. A firewall of this host may drop UDP port 51849 on the members' bridge. See "incus cluster health".`);
 }

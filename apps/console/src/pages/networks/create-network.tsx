@@ -42,7 +42,7 @@ export function CreateNetwork(): ReactNode {
     .toSorted((a, b) => Number(b.routed_by === 'host') - Number(a.routed_by === 'host'));
   const [form, setForm] = useState({ name: '', description: '', type: '', ipv4: '', ipv6: '', uplink: '', vlan: '' });
   const [hasNat, setNat] = useState(true);
-  const [isEncrypted, setEncrypted] = useState(false);
+  const [isEncrypted, setEncrypted] = useState(true);
   const [parent, setParent] = useState<MemberValues>({ all: {} });
   const field = (key: keyof typeof form) => ({ value: form[key], onChange: (value: string) => setForm({ ...form, [key]: value }) });
 
@@ -51,7 +51,7 @@ export function CreateNetwork(): ReactNode {
   const [hasSubnets, hasUplink] = [isRouted(info), info?.routed_by === 'uplink'];
   const subnets = { ...subnetKeys('ipv4', form.ipv4, hasNat), ...subnetKeys('ipv6', form.ipv6, hasNat) };
   const values = hasSubnets
-    ? { all: { network: hasUplink ? form.uplink.trim() : '', [ENCRYPTED_KEY]: info?.tunnels && isEncrypted ? 'true' : '', ...subnets } }
+    ? { all: { network: hasUplink ? form.uplink.trim() : '', [ENCRYPTED_KEY]: info?.tunnels && !isEncrypted ? 'false' : '', ...subnets } }
     : { ...parent, all: { ...parent.all, vlan: form.vlan.trim() } };
   const { body, words } = creationOf(values, members, MEMBER_NETWORK_KEYS);
   const suggested = below.filter((one) => (hasUplink ? typeOf(one)?.can_be_uplink : !one.managed && one.type !== 'loopback'));

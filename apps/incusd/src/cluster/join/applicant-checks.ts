@@ -8,6 +8,7 @@ import type { View } from '@incus/db/store/store.js';
 import type { PoolSpec } from '@incus/drivers/storage/contract/specs.js';
 import { isExclusivePool } from '@incus/drivers/storage/registry.js';
 import type { Application } from '../../core/member/joining-messages.js';
+import { encryptionProblems } from '../../networks/mesh/mesh-keys.js';
 import { DAEMON_VOLUME_KEYS } from '../../storage/custom-volumes/daemon-storage-volumes.js';
 import { contentProblems, witnessProblems } from './content-problems.js';
 
@@ -65,5 +66,6 @@ export function problemsOf(view: View, application: Application, fingerprint: st
   if (application.isWitness) return [...problems, ...witnessProblems(application.content)];
   // The instances of an earlier attempt, or of a former member of that name, are removed with that member.
   const ignored = listNodes(view).filter((node) => node.name === name || isSuperseded(node, name, fingerprint));
+  problems.push(...encryptionProblems(view, application.encryptionLack));
   return [...problems, ...contentProblems(view, application.content, new Set(ignored.map(({ id }) => id)))];
 }

@@ -62,6 +62,7 @@ export class ClusterJoin {
       nowMs: clock.nowMs(),
       isListening: false,
       isWitness: asksForWitness(put.member_config),
+      encryptionLack: await this.examination.encryptionLack(),
       content: this.store.readNow((view) => contentOf(view, this.thisMember)),
     };
     const own = this.store.readNow((view) => ownPartsOf(view, this.thisMember));

@@ -7,6 +7,7 @@ import type { MemberSettings } from '@incus/db/transfer/member-settings.js';
 import { Settings } from '../../core/config/settings.js';
 import type { Admission } from '../../core/member/joining-messages.js';
 import { OperationsService } from '../../core/operations/operations.service.js';
+import { ownLack } from '../../networks/mesh/mesh-keys.js';
 import { HttpsListener } from '../../server/https-listener.js';
 import { type StorageDrivers, StorageDriversOf } from '../../storage/pools/storage-drivers.js';
 import { LocalStoreOf, StoreOf } from '../../core/store.port.js';
@@ -38,6 +39,10 @@ export class JoinExamination {
     @StorageDriversOf private readonly drivers: StorageDrivers,
     @Inject(OperationsService) private readonly operations: OperationsService,
   ) {}
+
+  encryptionLack(): Promise<string> {
+    return ownLack(this.settings);
+  }
 
   /** @throws Fault `conflict` with everything that is wrong */
   async examine(undo: Undo, { introducers, application, own, put, operation }: JoinAttempt): Promise<void> {

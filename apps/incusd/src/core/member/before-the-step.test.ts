@@ -71,6 +71,7 @@ test('a server of this release cannot join, because it could not go back', () =>
     ...{ secret: '', name: 'two', address: 'two:1', raftAddress: 'two:2', member: 'two', certificate: '', arch: 2 },
     ...{ schema: migrations.length, apiExtensions: 0, nowMs: 0, isListening: true, content: ApplicantContentSchema.parse(undefined) },
     isWitness: false,
+    encryptionLack: '',
   };
   expect(slice.store.readNow((view) => problemsOf(view, application, 'two', 0))).toEqual([expect.stringContaining('not finalized')]);
 });

@@ -26,6 +26,8 @@ export interface Application {
   /** It accepts connections at both addresses right now. */
   readonly isListening: boolean;
   readonly isWitness: boolean;
+  /** Why it cannot encrypt the tunnels of meshes. Empty if it can. */
+  readonly encryptionLack: string;
   /** What it brings along. */
   readonly content: ApplicantContent;
 }
@@ -93,6 +95,7 @@ export const ApplicationSchema: z.ZodType<Application> = z.object({
   nowMs: integer,
   isListening: flag,
   isWitness: flag,
+  encryptionLack: text,
   content: ApplicantContentSchema,
 });
 

@@ -19,7 +19,7 @@ import { StoreOf } from '../../core/store.port.js';
 import { withoutEmpty } from '../core/network-config.js';
 import { nicsOn } from '../core/network-devices.js';
 import { isNetworkUsed } from '../listing/network-users.js';
-import { requireMemberKeys } from '../mesh/mesh-keys.js';
+import { requireMemberKeys, withEncryption } from '../mesh/mesh-keys.js';
 import { requireMeshSubnets, withGrantedSubnets } from '../mesh/mesh-subnets.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
 import { OverlayNetworks } from '../ovn/overlay-networks.js';
@@ -47,8 +47,9 @@ export class NetworkConfigChecks {
   }
 
   /** @returns The configuration to store, with `auto` resolved and the uplink chosen. @throws Fault */
-  async resolve(caller: Caller, network: NetworkRecord, asked: ConfigMap): Promise<ConfigMap> {
+  async resolve(caller: Caller, network: NetworkRecord, given: ConfigMap): Promise<ConfigMap> {
     const { name, project, config: former } = network;
+    const asked = withEncryption(network.type, given, former);
     const driver = networkDriver(this.drivers, network.type);
     requireShortLists([asked], [former]);
     checkNetworkHostAccess(await this.store.read((view) => getProject(view, caller.project)), networkRules(network.type), asked, former);

@@ -3,6 +3,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { Tables } from '@incus/db/store/rehearsal.js';
 import type { AnnouncedEvent } from '@incus/db/store/store.js';
 import type { NetworkDriver } from '@incus/drivers/network/driver.js';
+import { requireMemberKeys, withEncryption } from '../mesh/mesh-keys.js';
 import { withGrantedSubnets } from '../mesh/mesh-subnets.js';
 
 /** A request to create a network, after its name, type and project have been checked. */
@@ -22,7 +23,8 @@ export function filledConfig(
   { driver, type, project, post }: NewNetworkRequest,
   taken: readonly string[],
 ): Promise<ConfigMap> {
-  const { name, config } = post;
+  const [name, config] = [post.name, withEncryption(type, post.config)];
+  store.readNow((view) => requireMemberKeys(view, {}, config));
   return driver.fill(
     name,
     store.readNow((view) => withGrantedSubnets(view, { project, name, type, config }, true)),

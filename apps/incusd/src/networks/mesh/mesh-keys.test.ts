@@ -1,9 +1,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import type { Network } from '@incus/api/networks/network.js';
 import { NetworksSlice } from '../../../../../test/fixtures/networks-slice.js';
-import { ownPublicKey } from './mesh-keys.js';
+import { encryptionProblems, ownPublicKey } from './mesh-keys.js';
 
 const PATH = process.env['PATH'];
 const dir = mkdtempSync(join(tmpdir(), 'mesh-keys-'));
@@ -25,17 +26,41 @@ test('a member has a key once it has the programs, and keeps it unless an older 
   }
 });
 
-test('encryption is refused while a member has no key', async () => {
-  const slice = await NetworksSlice.start();
-  try {
-    await slice.ok('POST', '/1.0/networks', { name: 'net0', type: 'mesh', config: { 'ipv4.address': '10.9.0.1/24' } });
+describe('a server with a mesh', () => {
+  let slice: NetworksSlice;
+  const create = (name: string, config = {}): Promise<unknown> => slice.ok('POST', '/1.0/networks', { name, type: 'mesh', config });
+  const put = (name: string, config: object): Promise<unknown> => slice.ok('PUT', `/1.0/networks/${name}`, { config });
+  const keyOf = async (name: string): Promise<string | undefined> =>
+    ((await slice.ok('GET', `/1.0/networks/${name}`)) as Network).config['mesh.encrypted'];
+  const problems = (lack: string): string[] => slice.store.readNow((view) => encryptionProblems(view, lack));
+
+  beforeEach(async () => {
+    slice = await NetworksSlice.start();
+    await create('net0');
+  });
+  afterEach(() => slice.dispose());
+
+  test('encrypts it until somebody says no, and leaves a plain one as it is', async () => {
+    await put('net0', {});
+    expect(await keyOf('net0')).toBe('true');
+    await put('net0', { 'mesh.encrypted': 'false' });
+    await put('net0', {});
+    expect(await keyOf('net0')).toBeUndefined();
+  });
+
+  test('asks for a choice while a member has no key', async () => {
     await slice.sql("INSERT INTO mesh_endpoints (node_id, address, mtu, public_key) VALUES (1, '192.0.2.1', 1500, '')");
-    const encrypt = (): Promise<unknown> => slice.ok('PATCH', '/1.0/networks/net0', { config: { 'mesh.encrypted': 'true' } });
-    await expect(encrypt()).rejects.toThrow('WireGuard is not available on');
+    await expect(create('net1')).rejects.toThrow(/WireGuard is not available on.*mesh.encrypted=false/);
+    await create('net1', { 'mesh.encrypted': 'false' });
+    await expect(put('net1', { 'mesh.encrypted': 'true' })).rejects.toThrow('WireGuard is not available on');
+    expect(problems('')).toEqual([expect.stringContaining('WireGuard is not available on')]);
     await slice.sql("UPDATE mesh_endpoints SET public_key = 'key'");
-    await encrypt();
-    expect(await slice.ok('GET', '/1.0/networks/net0')).toMatchObject({ config: { 'mesh.encrypted': 'true' } });
-  } finally {
-    await slice.dispose();
-  }
+    await put('net1', { 'mesh.encrypted': 'true' });
+  });
+
+  test('gets no further member that cannot encrypt', async () => {
+    expect(problems('wg is not installed')).toEqual([expect.stringContaining('incus network set net0 mesh.encrypted=false')]);
+    await put('net0', { 'mesh.encrypted': 'false' });
+    expect(problems('wg is not installed')).toEqual([]);
+  });
 });

@@ -7,7 +7,7 @@ import { convergeTunnel, removePlainTunnel } from './mesh-links.js';
 import type { MeshPlan } from './mesh-plan.js';
 import { WireguardKey } from './wireguard-key.js';
 import { convergeWireguard, removeWireguard, wireguardFaults } from './wireguard-link.js';
-import { isEncrypted } from './wireguard-plan.js';
+import { isEncrypted, PLAIN_CHOICE } from './wireguard-plan.js';
 import { wireguardLack } from './wireguard-support.js';
 
 /** The WireGuard interfaces of this member. Each exists while a tunnel is on it, and has the peers of the network that was applied last. */
@@ -22,13 +22,14 @@ export class MeshEncryption {
   /**
    * Call before anything else that can fail, so that no failure leaves an encrypted network with a plain tunnel.
    * @returns The plan without its tunnel while this member's key is being replaced.
-   * @throws Fault `invalid` if this host cannot encrypt
+   * @throws Fault `invalid` if this host cannot encrypt, and the network has a second member
    */
   async prepare(plan: MeshPlan): Promise<MeshPlan> {
     if (!isEncrypted(plan.spec.config)) return plan;
     await removePlainTunnel(plan.bridge);
     const lack = await wireguardLack();
-    if (lack !== undefined) throw invalid(`Cannot encrypt the tunnels (mesh.encrypted): ${lack.reason}. ${lack.advice}`);
+    if (lack !== undefined && plan.members.length <= 1) return { ...plan, tunnel: undefined };
+    if (lack !== undefined) throw invalid(`Cannot encrypt the tunnels: ${lack.reason}. ${lack.advice}. ${PLAIN_CHOICE}`);
     return plan.tunnel?.wireguard?.own.publicKey === this.key.publicKey() ? plan : { ...plan, tunnel: undefined };
   }
 

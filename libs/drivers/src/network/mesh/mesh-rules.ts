@@ -65,7 +65,10 @@ const OWN_TEXTS: KeyTexts = {
     'all',
   ],
   'ipv6.dhcp.ranges': ['The same for IPv6, with `ipv6.dhcp.stateful`.', 'all'],
-  'mesh.encrypted': ['Encrypts the tunnels with WireGuard.', '`false`'],
+  'mesh.encrypted': [
+    'Encrypts the tunnels with WireGuard. Only `false` turns that off.',
+    '`true`, but `false` for a network from before 0.6.0',
+  ],
   'mesh.encryption.port': ['UDP port of WireGuard, with `mesh.encrypted`.', `\`${WIREGUARD_PORT}\``],
   'mesh.floating': [
     'One member holds each [listen address](../networks/floating-addresses.md) on the LAN, or announces it by BGP.',

@@ -9,7 +9,7 @@ export const MESH: NetworkType = {
   title: 'Mesh networks',
   guide: {
     label: 'Mesh',
-    summary: 'One private network across all members, with DHCP and DNS. It needs only UDP port 4789 between them.',
+    summary: 'One private, encrypted network across all members, with DHCP and DNS. It needs only UDP port 51849 between them.',
     manual: 'networks/mesh',
   },
   capabilities: {

@@ -29,7 +29,12 @@ export interface WireguardPlan {
   readonly endpoints: readonly string[];
 }
 
-export const isEncrypted = (config: Config): boolean => isTrue(config['mesh.encrypted']);
+export const ENCRYPTED_KEY = 'mesh.encrypted';
+
+export const isEncrypted = (config: Config): boolean => isTrue(config[ENCRYPTED_KEY]);
+
+/** Ends each refusal for lack of WireGuard. */
+export const PLAIN_CHOICE = `If you trust the LAN between the members, give the network ${ENCRYPTED_KEY}=false instead`;
 
 /** @param others The members that a plain tunnel would reach. @returns Undefined until this member has published its key. */
 export function wireguardPlan(config: Config, self: MeshMember, others: readonly MeshMember[]): WireguardPlan | undefined {

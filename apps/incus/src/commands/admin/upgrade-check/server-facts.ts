@@ -5,6 +5,7 @@ import type { UpgradeState } from '@incus/api/cluster/upgrade.js';
 import { type Route, ROUTES_EXTENSION } from '@incus/api/ingress/route.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { NotificationTarget } from '@incus/api/cluster/notification-target.js';
+import type { Network } from '@incus/api/networks/network.js';
 import type { Project } from '@incus/api/projects/project.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { StoragePool } from '@incus/api/storage/storage-pool.js';
@@ -23,6 +24,7 @@ export interface ServerFacts {
   readonly members: UpgradeState['members'];
   readonly config: ConfigMap;
   readonly instances: readonly Instance[];
+  readonly networks: readonly Network[];
   readonly pools: readonly StoragePool[];
   readonly routes: readonly Route[];
   readonly health: Pick<HealthReport, 'findings' | 'notes'>;
@@ -50,6 +52,7 @@ export async function readServerFacts(client: IncusClient): Promise<ServerFacts>
     members,
     config: config ?? {},
     instances: await read('instance_all_projects', '/1.0/instances?recursion=1&all-projects=true', []),
+    networks: await read('networks_all_projects', '/1.0/networks?recursion=1&all-projects=true', []),
     pools: (await client.get<StoragePool[]>('/1.0/storage-pools?recursion=1')).value,
     routes: await read(ROUTES_EXTENSION, '/1.0/x-routes?recursion=1&all-projects=true', []),
     health: await read('x_health', '/1.0/x-health', { findings: [] }),

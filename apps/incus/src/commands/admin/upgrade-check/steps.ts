@@ -147,6 +147,14 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     find: routesWithVisitorLists,
   },
   {
+    title: 'New mesh networks are encrypted',
+    action: 'Install wireguard-tools on every member, and open UDP port 51849 between them. Then set mesh.encrypted=true on these.',
+    find: ({ networks }) =>
+      networks
+        .filter(({ type, config }) => type === 'mesh' && !config['mesh.encrypted'])
+        .map(({ name, project }) => inProject('network', name, project)),
+  },
+  {
     title: 'Private names refuse public visitors',
     action: 'Give the option allow=any to each route that must stay open.',
     find: removed('ingress.private_visitors', 26, openPrivateRoutes),

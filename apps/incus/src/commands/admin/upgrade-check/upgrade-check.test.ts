@@ -16,6 +16,7 @@ const NEW_SERVER: ServerFacts = {
   members: [],
   config: {},
   instances: [],
+  networks: [],
   pools: [],
   routes: [],
   health: { findings: [] },

@@ -1,10 +1,12 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Store } from '@incus/db/store/store.js';
+import { ENCRYPTED_KEY } from '@incus/drivers/network/mesh/wireguard-plan.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { EGRESS_KEY } from '@incus/api/instances/egress-config.js';
 import { hasLimits } from '@incus/api/projects/project-limits.js';
 import { ApplySteps } from '@incus/client/apply-steps.js';
 import { StoreOf } from '../../../core/store.port.js';
+import { keylessMembers } from '../../../networks/mesh/mesh-keys.js';
 import { OwnRequests } from '../../../core/http/own-requests.js';
 import { daemonIn, DEFAULT_PROJECT } from '../../../core/access/caller.js';
 
@@ -32,7 +34,9 @@ export class DrillSandboxes {
     const { config } = this.store.readNow((view) => getProject(view, project));
     if (!needsNetwork && !hasLimits(config)) return { project, network: undefined };
     const network = needsNetwork ? networkNameOf(name) : undefined;
-    if (network !== undefined) await this.send('POST', '/1.0/networks', { name: network, type: 'mesh', config: CLOSED_NETWORK });
+    // With such a member, somebody has chosen that for every mesh of the cluster.
+    const keys = { ...CLOSED_NETWORK, ...(this.store.readNow(keylessMembers).length > 0 && { [ENCRYPTED_KEY]: 'false' }) };
+    if (network !== undefined) await this.send('POST', '/1.0/networks', { name: network, type: 'mesh', config: keys });
     const restrictions = Object.entries(config).filter(
       ([key]) => key === EGRESS_KEY || /^restricted(?!\.(networks\.|ingress\.|devices\.nic))/.test(key),
     );

@@ -5,6 +5,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { findNetwork, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { ENCRYPTED_KEY } from '@incus/drivers/network/mesh/wireguard-plan.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { sharedNetworkKeys } from '../../../networks/core/network-config.js';
 import { NetworkCreateService } from '../../../networks/lifecycle/network-create.service.js';
@@ -16,7 +17,8 @@ import type { Scene } from '../core/scene.js';
 
 const FILLED = /^(ipv[46]\.(address|nat)|network)$/;
 
-const isFilled = ({ type }: NetworkRecord, key: string): boolean => FILLED.test(key) || (key === 'bridge.mtu' && type === 'ovn');
+const isFilled = ({ type }: NetworkRecord, key: string): boolean =>
+  FILLED.test(key) || key === ENCRYPTED_KEY || (key === 'bridge.mtu' && type === 'ovn');
 
 /** `auto` is met by the subnet that it once chose. */
 const withChosenSubnets = (wanted: ConfigMap, stored: ConfigMap): ConfigMap =>
