@@ -1,7 +1,8 @@
 /** The options of routes in the proxy, through the member of the backend and through a different one. */
+import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { appendFileSync } from 'node:fs';
+import { appendFileSync, readFileSync } from 'node:fs';
 import { createServer, type IncomingHttpHeaders, type IncomingMessage, type ServerResponse } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { Agent, createServer as createTlsServer, request, type RequestOptions } from 'node:https';
@@ -11,6 +12,7 @@ import { connect as connectTls } from 'node:tls';
 import { afterAll, describe, expect, test } from '@jest/globals';
 import type { Target } from '@incus/drivers/haproxy/ingress/route-maps.js';
 import { tryRoute } from '@incus/drivers/haproxy/ingress/route-trial.js';
+import { type TargetTrust, trustAtFirstUse } from '@incus/drivers/haproxy/ingress/target-trust.js';
 import { type BedRoute, bedRouteId, keyPairFor, ProxyBed } from '../fixtures/proxy-bed.js';
 import { until } from '../fixtures/until.js';
 
@@ -220,6 +222,46 @@ test('the member of the backend asks for a password that the first member does n
   await serve({});
   await home.serve([{ name: HOST, targets: [APP], users: [ANN] }]);
   expect((await other.visit(`https://${HOST}/`)).status).toBe(401);
+});
+
+test('a target gets requests only while it has the certificate that was pinned, or one for its name', async () => {
+  const statusWith = async (trust: TargetTrust): Promise<number> => {
+    await home.serve([{ name: HOST, targets: [TLS_APP], protocol: 'https', trust }]);
+    return (await home.visit(`https://${HOST}/`)).status;
+  };
+  const pin = await trustAtFirstUse(TLS_APP, HOST);
+  if (typeof pin === 'string') throw new Error(pin);
+  expect([pin.name, await trustAtFirstUse(TLS_APP, 'own')]).toEqual(['any', { ca: pin.ca, name: '' }]);
+  expect([await statusWith(pin), await statusWith({ ...pin, name: 'own' })]).toEqual([200, 200]);
+  expect([await statusWith({ ...pin, name: '' }), await statusWith({ ...pin, ca: keyPairFor('own').cert })]).toEqual([503, 503]);
+});
+
+test('a target with a private CA is pinned to that CA and its name, if it sends that CA', async () => {
+  const cwd = home.proxy.haproxy.directory;
+  const issue = (name: string, ...flags: string[]): { cert: string; key: string } => {
+    const [cert, key] = [join(cwd, `${name}.crt`), join(cwd, `${name}.key`)];
+    const common = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2'.split(' ');
+    execFileSync('openssl', [...common, '-subj', `/CN=${name}`, '-out', cert, '-keyout', key, ...flags], { cwd, stdio: 'pipe' });
+    return { cert: readFileSync(cert, 'utf8'), key: readFileSync(key, 'utf8') };
+  };
+  await serve({});
+  const ca = issue('ca');
+  const [nas, printer] = ['nas', 'printer'].map((name) => issue(name, '-CA', 'ca.crt', '-CAkey', 'ca.key'));
+  const device = createTlsServer({ ...nas }, (_, response) => response.end()).listen(3445, APP.address);
+  try {
+    await once(device, 'listening');
+    expect(await trustAtFirstUse(at(3445), HOST)).toBe('It does not send the CA of its certificate');
+    device.setSecureContext({ ...nas, cert: nas!.cert + ca.cert });
+    const trust = { ca: ca.cert, name: 'nas' };
+    expect(await trustAtFirstUse(at(3445), HOST)).toEqual(trust);
+    await home.serve([{ name: HOST, targets: [at(3445)], protocol: 'https', trust }]);
+    expect((await home.visit(`https://${HOST}/`)).status).toBe(200);
+    device.setSecureContext({ ...printer });
+    device.closeAllConnections();
+    expect((await home.visit(`https://${HOST}/`)).status).toBe(503);
+  } finally {
+    device.close().closeAllConnections();
+  }
 });
 
 test('a client that leaves while it waits frees its place, and the messages that it causes are bounded', async () => {

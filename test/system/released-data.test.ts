@@ -65,7 +65,9 @@ describe.each(versionsWith('server'))('what version %s stored', (version) => {
     const ours = { client: 'ours' } as const;
     try {
       await daemon.launch();
-      for (const [path, before] of Object.entries(facts)) expectKept(JSON.parse(daemon.ok(['query', path], ours)), before, path);
+      // The CA of routes is signed again with name constraints. The test of routes shows that its former certificate still works.
+      const kept = Object.entries(facts).filter(([path]) => path !== '/1.0/x-route-ca');
+      for (const [path, before] of kept) expectKept(JSON.parse(daemon.ok(['query', path], ours)), before, path);
 
       expect(daemon.ok(['file', 'pull', 'one/root/second', '-'], ours)).not.toBe('');
       daemon.ok(['snapshot', 'restore', 'one', 'before'], ours);

@@ -11,6 +11,7 @@ export const OID = {
   extendedKeyUsage: '551d25',
   basicConstraints: '551d13',
   subjectAltName: '551d11',
+  nameConstraints: '551d1e',
   subjectKeyIdentifier: '551d0e',
   authorityKeyIdentifier: '551d23',
   clientAuth: '2b06010505070302',

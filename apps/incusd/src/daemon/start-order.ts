@@ -7,6 +7,7 @@ import type { AuditTrail } from '../identity/audit/audit-trail.js';
 import { AuditorOf } from '../core/http/auditor.port.js';
 import { AcmeRenewal } from '../cluster/acme/acme-renewal.js';
 import { RouteCertificatesReconciler } from '../ingress/certificates/certificates.reconciler.js';
+import { TargetPins } from '../ingress/routes/target-pins.js';
 import { AuditWebhook } from '../identity/audit/audit-webhook.service.js';
 import { JoinTokens } from '../cluster/join/join-tokens.service.js';
 import { MembersService } from '../cluster/members/members.service.js';
@@ -294,6 +295,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(ClusterCertificateReconciler),
     nest.get(AcmeRenewal),
     nest.get(RouteCertificatesReconciler),
+    nest.get(TargetPins),
     { start: () => listenForHttps(https, server, handlers, log), stop: () => https.close() },
     nest.get(MetricsAddressReconciler),
     nest.get(PolicyUpgrade),

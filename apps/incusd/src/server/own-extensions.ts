@@ -144,8 +144,10 @@ export const OWN: readonly string[] = [
   'x_policy_rewind',
   // The keys `ingress.routes.NAME.OPTION`, routes of the server, the check `request`, and `/1.0/x-route-log`.
   'x_route_options',
-  // `/1.0/x-route-locks`, `locked_by` of a route, `becomes_public` in a plan, and the value `none` of the option `password`.
+  // `/1.0/x-route-locks`, `locked_by` of a route, `becomes_public` in a plan, `password=none`, `backend_ca` and `backend_name`.
   'x_route_locks',
+  // `from_file` and the action `limit-ports` of `/1.0/x-protection`.
+  'x_file_ports',
   // An API token may end with the fingerprint of the server's certificate.
   'x_pinned_tokens',
   // `caches` of `x_run`, and `report` in the metadata of a run that has ended.

@@ -13,6 +13,7 @@ const fields = {
   interval: text,
   address: text,
   ports: texts,
+  from_file: flag,
 } satisfies Shape<ProtectionPost>;
 
 export const ProtectionPostSchema = onlyFields(Object.keys(fields), struct<ProtectionPost>(fields));

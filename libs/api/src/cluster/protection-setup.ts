@@ -1,7 +1,12 @@
 /** `POST /1.0/x-protection` sets instances up for a failover, or ends that. `POST /1.0/x-protection/x-plan` says what it would change. */
 
+export const FILE_PORTS_EXTENSION = 'x_file_ports';
+
 export interface ProtectionPost {
-  /** `enable` or `disable`. */
+  /**
+   * `enable` or `disable`. With the extension `x_file_ports` also `limit-ports`, for a `stack`: of the ports that its files have opened,
+   * only `ports` of `address` stay.
+   */
   readonly action: string;
   /** One name that no instance has stands for the stack of that name. */
   readonly instances: readonly string[];
@@ -20,6 +25,8 @@ export interface ProtectionPost {
   readonly address: string;
   /** Of that address, each as `PORT[:TARGET_PORT][/udp]`. */
   readonly ports: readonly string[];
+  /** The ports are those of the stack's files, so `limit-ports` can close them. */
+  readonly from_file?: boolean;
 }
 
 export interface ProtectionPlan {

@@ -1,4 +1,5 @@
 /** The routes of an instance, as its configuration has them. Only what this file accepts reaches the proxy. */
+import { parseIp } from '../values/address.js';
 import { isTrue, quote } from '../values/go-text.js';
 import type { Check } from '../values/value-checks.js';
 import type { ConfigMap } from '../values/config-map.js';
@@ -71,6 +72,12 @@ export const isPassthrough = ({ host, options }: Omit<RouteSpec, 'port'>): boole
 
 export const hasTlsBackend = (route: Omit<RouteSpec, 'port'>): boolean =>
   isPassthrough(route) || route.options?.backend === 'https' || route.options?.backend === 'h2';
+
+/** Whether its target speaks TLS, and is not the member that gets the request. Such a target is verified. */
+export function hasOutsideTls(route: Omit<RouteSpec, 'port'>): boolean {
+  const target = route.options?.to ?? '';
+  return hasTlsBackend(route) && parseIp(target) !== undefined && !target.startsWith('127.') && target !== '::1';
+}
 
 /** @param exposed As for {@link imagePort}. */
 export const portOf = (route: RouteSpec, exposed: string): number => route.port ?? (hasTlsBackend(route) ? 443 : imagePort(exposed));

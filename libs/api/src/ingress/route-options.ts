@@ -13,6 +13,11 @@ export type BackendProtocol = (typeof BACKEND_PROTOCOLS)[number];
 /** The value of `to` that stands for the API and the web console of the member that gets the request. */
 export const CONSOLE_TARGET = 'console';
 
+/** The value of `backend_ca` for the CAs that the servers trust. */
+export const SYSTEM_CAS = 'system';
+/** The value of `backend_name` for a certificate that is pinned itself. */
+export const ANY_NAME = 'any';
+
 export interface RouteOption {
   /** The items of a `list` are separated by commas, and those of `lines` by line breaks. */
   readonly type: 'bool' | 'text' | 'list' | 'lines';
@@ -83,6 +88,14 @@ const targetError: Check = (value) => {
   return `${quote(value)} is not an IP address or "${CONSOLE_TARGET}". The port is that of the route`;
 };
 
+const ONE_CERTIFICATE = /^\s*-----BEGIN CERTIFICATE-----[\sA-Za-z\d+/=]{1,8000}-----END CERTIFICATE-----\s*$/;
+
+const authorityError: Check = (value) =>
+  value === SYSTEM_CAS || ONE_CERTIFICATE.test(value) ? undefined : `Give one certificate in PEM format, or "${SYSTEM_CAS}"`;
+
+const certifiedNameError: Check = (value) =>
+  /^[a-z\d_][a-z\d_.-]{0,252}$/i.test(value) ? undefined : `${quote(value)} is not a host name or "${ANY_NAME}"`;
+
 const portError: Check = (value) => (/^[1-9]\d*$/.test(value) ? isPort(value) : `${quote(value)} is not a port`);
 
 export const ROUTE_OPTIONS = {
@@ -148,6 +161,18 @@ export const ROUTE_OPTIONS = {
     about: 'Only for a route of the server: the IP address that gets the requests, or `console`.',
     check: targetError,
   },
+  backend_ca: {
+    type: 'lines',
+    label: 'CA of the target',
+    about: 'With `to` and TLS: the certificate in PEM that vouches for the target, or `system`. Without it, the server pins the first one.',
+    check: authorityError,
+  },
+  backend_name: {
+    type: 'text',
+    label: 'Name of the target',
+    about: "With `backend_ca`: the name that the target's certificate must have, or `any`. The default is the host of the route.",
+    check: certifiedNameError,
+  },
 } as const satisfies Readonly<Record<string, RouteOption>>;
 
 export type RouteOptionName = keyof typeof ROUTE_OPTIONS;
@@ -156,6 +181,11 @@ export type RouteOptionName = keyof typeof ROUTE_OPTIONS;
 export type RouteOptions = { readonly [Name in RouteOptionName]?: string };
 
 export const ROUTE_OPTION_NAMES = Object.keys(ROUTE_OPTIONS) as readonly RouteOptionName[];
+
+/** Only a route of the server can have them. */
+export const TARGET_OPTIONS = ['to', 'backend_ca', 'backend_name'] as const satisfies readonly RouteOptionName[];
+
+export const isTargetOption = (name: RouteOptionName): boolean => TARGET_OPTIONS.some((one) => one === name);
 
 /** They refuse visitors. */
 export const LOCK_OPTIONS = ['allow', 'password'] as const satisfies readonly RouteOptionName[];

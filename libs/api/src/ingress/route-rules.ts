@@ -5,6 +5,7 @@ import { quote } from '../values/go-text.js';
 import {
   coversHost,
   DEFAULT_HOST,
+  hasOutsideTls,
   isPassthrough,
   optionKey,
   optionOfKey,
@@ -14,7 +15,7 @@ import {
   routesOf,
   type RouteSpec,
 } from './route-config.js';
-import { CONSOLE_TARGET, givenOptions, LOCK_OPTIONS, parseRedirect, type RouteOptionName } from './route-options.js';
+import { CONSOLE_TARGET, givenOptions, isTargetOption, LOCK_OPTIONS, parseRedirect, type RouteOptionName } from './route-options.js';
 import { weakPasswordError } from './route-passwords.js';
 import { linesOf } from './value-parts.js';
 
@@ -33,7 +34,9 @@ const WITHOUT_REDIRECT: readonly RouteOptionName[] = ['backend', 'strip_path', '
 /** Whether an option can have an effect beside the route's `passthrough`, `redirect` and `to`. A form offers only those. */
 export function fitsRoute(name: RouteOptionName, route: Omit<RouteSpec, 'port'>, owner: RouteOwner): boolean {
   const { redirect, to } = route.options ?? {};
-  if (name === (owner === 'server' ? 'shared' : 'to') || (name === 'backend' && to === CONSOLE_TARGET)) return false;
+  if (owner === 'server' ? name === 'shared' : isTargetOption(name)) return false;
+  if (name === 'backend' && to === CONSOLE_TARGET) return false;
+  if (name === 'backend_ca' || name === 'backend_name') return redirect === undefined && hasOutsideTls(route) && !isPassthrough(route);
   if (isPassthrough(route)) return WITH_PASSTHROUGH.includes(name);
   if (OF_PASSTHROUGH.includes(name) || (redirect !== undefined && WITHOUT_REDIRECT.includes(name))) return false;
   return name !== 'strip_path' || route.path !== '/';
@@ -60,8 +63,10 @@ function redirectProblem({ host, path, options = {} }: RouteSpec): string | unde
   return isSameHost && `${to.path}/`.startsWith(path === '/' ? path : `${path}/`) ? 'it would redirect to itself' : undefined;
 }
 
-function targetProblem({ port, options: { to: target, redirect, backend } = {} }: RouteSpec, owner: RouteOwner): string | undefined {
-  if (owner === 'instance') return target && 'only a route of the server can have the option "to"';
+function targetProblem({ port, options = {} }: RouteSpec, owner: RouteOwner): string | undefined {
+  const { to: target, redirect, backend } = options;
+  const ofServer = givenOptions(options).find(isTargetOption);
+  if (owner === 'instance') return ofServer && `only a route of the server can have the option ${quote(ofServer)}`;
   if (!target && !redirect)
     return 'a route of the server needs the option "to" or "redirect". A route of an instance needs the name of that instance';
   return target === CONSOLE_TARGET && (port !== undefined || backend)

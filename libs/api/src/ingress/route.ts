@@ -38,7 +38,7 @@ export interface Route {
     /** What a real request through each member has got. It is missing while no request was sent. */
     readonly request?: RouteCheck;
   };
-  /** Those in effect, also the default of `allow`. `password` has only the names of the users. Extension `x_route_options`. */
+  /** Those in effect, also the default of `allow`. `password` has only the names of the users, and `backend_ca` a fingerprint. Extension `x_route_options`. */
   readonly options?: RouteOptions;
   /** The names above it from which it has `allow` or `password`. Extension `x_route_locks`. */
   readonly locked_by?: readonly string[];

@@ -1,6 +1,12 @@
 import type { KeyTexts } from '../values/key-text.js';
 import { optionKey } from '../ingress/route-config.js';
-import { ROUTE_OPTION_NAMES, type RouteOptionName, routeOptionText } from '../ingress/route-options.js';
+import {
+  isTargetOption,
+  ROUTE_OPTION_NAMES,
+  type RouteOptionName,
+  routeOptionText,
+  type TARGET_OPTIONS,
+} from '../ingress/route-options.js';
 import { BACKUP_TEXTS, INSTANCE_BACKUP_TEXTS } from '../values/backup-keys.js';
 import { HEALTH_CHECK_TEXTS } from './health-check.js';
 import { STOCK_VOLATILE_KEYS } from './instance-config-keys.js';
@@ -266,8 +272,8 @@ export const INSTANCE_CONFIG_TEXTS = {
 } satisfies KeyTexts;
 
 const ROUTE_OPTION_TEXTS = Object.fromEntries(
-  ROUTE_OPTION_NAMES.filter((name) => name !== 'to').map((name) => [optionKey('*', name), [routeOptionText(name)]]),
-) as Readonly<Record<`ingress.routes.*.${Exclude<RouteOptionName, 'to'>}`, [string]>>;
+  ROUTE_OPTION_NAMES.filter((name) => !isTargetOption(name)).map((name) => [optionKey('*', name), [routeOptionText(name)]]),
+) as Readonly<Record<`ingress.routes.*.${Exclude<RouteOptionName, (typeof TARGET_OPTIONS)[number]>}`, [string]>>;
 
 /** Keys with a part that users choose. */
 export const INSTANCE_PATTERN_TEXTS = {

@@ -54,7 +54,7 @@ export const kindOf = (draft: RouteDraft): RouteKind => (placeOf(draft).host ===
 /** The options that have a field. The kind stands for `passthrough`. */
 export function offeredOptions(draft: RouteDraft, owner: RouteOwner): RouteOptionName[] {
   const kind = kindOf(draft);
-  const options = { to: draft.options.to?.trim() ?? '', ...(kind !== 'serve' && { [kind]: 'true' }) };
+  const options = { to: draft.options.to?.trim() ?? '', backend: draft.options.backend ?? '', ...(kind !== 'serve' && { [kind]: 'true' }) };
   return ROUTE_OPTION_NAMES.filter(
     (name) =>
       name !== 'passthrough' && (name !== 'redirect' || kind === 'redirect') && fitsRoute(name, { ...placeOf(draft), options }, owner),

@@ -1,9 +1,11 @@
-import type { ProtectionPost } from '@incus/api/cluster/protection-setup.js';
+import type { ProtectionPlan } from '@incus/api/cluster/protection-setup.js';
 import { type ReactNode, useState } from 'react';
 import { type ApplyRunPost, applyTitle } from '@incus/api/server/apply.js';
+import { portLimitOf } from '@incus/client/compose/file-protection.js';
 import { publicText } from '@incus/client/apply-plan-text.js';
 import { appendQuery } from '@incus/client/calls.js';
 import { OFFER_CAVEAT } from '@incus/client/compose/offer-texts.js';
+import { notifyOfError } from '../../api/notifications.js';
 import { useNavigate } from '../../api/location.js';
 import { useSession } from '../../api/session.js';
 import { flag, incus, projectFlag, withInput } from '../../text/commands.js';
@@ -40,13 +42,19 @@ export function DeployDialog({ draft, planned, isNew }: DeployProps): ReactNode 
   };
   const losesData = body.discard.length > 0;
   const exists = plan.unchanged > 0 || plan.changes.some(({ action }) => action !== 'create');
-  const protect = (wanted: ProtectionPost): void =>
+  const protect = async (): Promise<void> => {
+    const limit = portLimitOf(name, protection);
+    const { changes } = await request<ProtectionPlan>('POST', appendQuery('/1.0/x-protection/x-plan', { project }), limit);
+    const posts = [...(changes.length > 0 ? [limit] : []), ...(protection ? [{ ...protection, from_file: true }] : [])];
+    if (posts.length === 0) return;
     void startTask({
       title: `Protect ${name}`,
       link: stackPage({ name, project }),
-      run: async ({ progress }) =>
-        void (await request('POST', appendQuery('/1.0/x-protection', { project }), wanted, { onProgress: progress })),
+      async run({ progress }) {
+        for (const wanted of posts) await request('POST', appendQuery('/1.0/x-protection', { project }), wanted, { onProgress: progress });
+      },
     });
+  };
   const deploy = async (): Promise<void> => {
     const link = stackPage({ name, project });
     await startOperation('POST', appendQuery('/1.0/x-apply', { project }), body, {
@@ -54,7 +62,7 @@ export function DeployDialog({ draft, planned, isNew }: DeployProps): ReactNode 
       link,
       onSuccess(operation) {
         reportOutcome(operation);
-        if (protection !== undefined) protect(protection);
+        protect().catch(notifyOfError);
         if (source !== null && (isNew || drafts.get(name)?.files === draft.files)) drafts.forget(name);
         // After a failure, "New stack" still has the draft.
         if (isNew && drafts.get('')?.form === draft.form && drafts.get('')?.files === draft.files) drafts.forget('');

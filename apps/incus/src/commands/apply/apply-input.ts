@@ -1,9 +1,10 @@
-import type { ProtectionPost } from '@incus/api/cluster/protection-setup.js';
+import { FILE_PORTS_EXTENSION, type ProtectionPlan, type ProtectionPost } from '@incus/api/cluster/protection-setup.js';
 import { changeProtection } from '../protection/change.js';
 import { type ApplyObject, type ApplyPlan, applyTitle } from '@incus/api/server/apply.js';
 import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
 import { planText } from '@incus/client/apply-plan-text.js';
 import type { Input } from '@incus/client/compose/described.js';
+import { portLimitOf } from '@incus/client/compose/file-protection.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { isStorable, type StackSource } from '@incus/api/server/stack-source.js';
 import { withOffersAccepted } from '@incus/client/compose/translate/routes/service-routes.js';
@@ -66,6 +67,9 @@ export async function applyInput(
   if (!cli.quiet) report(plan, described, set.startsWith(STACK_SET_PREFIX));
   if (flags['dry-run'] && (plan.changes.length > 0 || built !== input.described)) cli.exitCode = DRIFT;
   if (flags['dry-run'] && plan.proxy_off && !cli.quiet) warnOfProxyOff();
+  // A stack that has no service yet has no ports.
+  const keepsService = plan.changes.filter(({ kind, action }) => kind === 'instance' && action === 'create').length < serviceCount(input);
+  if (flags['dry-run'] && keepsService) await closeDroppedPorts(cli, client, input, { isDryRun: true });
   if (flags['dry-run']) return protection && previewProtection(cli, client, protection, plan);
   const discard = confirmedLosses(plan, flags.yes);
   const files = {
@@ -77,9 +81,28 @@ export async function applyInput(
   await fillVolumes(cli, client, described, makePlan, flags.guardCopy);
   // Also without changes: a different run may be under way, and images may be newer.
   await runOnSet(cli, client, { method: 'POST', url: '/1.0/x-apply', body: { ...post, ...files, discard, stopped } });
+  if (serviceCount(input) > 0) await closeDroppedPorts(cli, client, input, { isDryRun: false });
   if (protection !== undefined) await protect(cli, client, protection);
   if (!cli.quiet) await printUrls(client, plan);
   await deleteFormerBuilds(client, input);
+}
+
+const serviceCount = ({ set, described }: Input): number =>
+  set.startsWith(STACK_SET_PREFIX) ? described.filter(({ object }) => object.kind === 'instance').length : 0;
+
+async function closeDroppedPorts(
+  cli: Pick<Cli, 'quiet' | 'exitCode'>,
+  client: IncusClient,
+  { set, protection }: Input,
+  { isDryRun }: { readonly isDryRun: boolean },
+): Promise<void> {
+  if (!(await client.hasExtension(FILE_PORTS_EXTENSION))) return;
+  const post = portLimitOf(set.slice(STACK_SET_PREFIX.length), protection);
+  const { changes } = (await client.post<ProtectionPlan>('/1.0/x-protection/x-plan', post)).envelope.metadata;
+  if (changes.length === 0) return;
+  if (!cli.quiet) print('Ports: ');
+  await changeProtection(cli, client, post, { isDryRun });
+  if (isDryRun) cli.exitCode = DRIFT;
 }
 
 /** What protection would change is known only for services that exist. */
@@ -98,7 +121,8 @@ async function previewProtection(
 
 async function protect(cli: Pick<Cli, 'quiet'>, client: IncusClient, post: ProtectionPost): Promise<void> {
   if (!cli.quiet) print('Protection: ');
-  await changeProtection(cli, client, post, { isDryRun: false }).catch((error: unknown) => {
+  const ofFile = { ...post, ...((await client.hasExtension(FILE_PORTS_EXTENSION)) && { from_file: true }) };
+  await changeProtection(cli, client, ofFile, { isDryRun: false }).catch((error: unknown) => {
     printErrorLine('The files were applied, but x-incus.protection has failed');
     throw error;
   });

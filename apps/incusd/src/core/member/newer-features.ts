@@ -30,11 +30,19 @@ const routesWithoutPassword: Uses = ({ config }) =>
     .filter((key) => optionOfKey(key)?.option === 'password' && config[key] === NO_PASSWORD)
     .map((key) => `${key} to ${NO_PASSWORD}`);
 
+const verifiedTargets: Uses = ({ config }) => Object.keys(config).filter((key) => /^ingress\.routes\..+\.backend_(ca|name)$/.test(key));
+
 /** Keys, values and device options. Cluster members are not checked against them. */
-export const NEWER_SETTINGS: NewerLists<NewerFeature>['settings'] = [[routesWithoutPassword, 27]];
+export const NEWER_SETTINGS: NewerLists<NewerFeature>['settings'] = [
+  [routesWithoutPassword, 27],
+  [verifiedTargets, 27],
+];
 
 /** Tables, roles, restrictions and certification rules: the code that uses one asks the gate by this name. */
-export const NEWER_FEATURES = {} as const satisfies Readonly<Record<string, number>>;
+export const NEWER_FEATURES = {
+  // Release 0.5.0 refuses every change of a server's configuration that has a pin.
+  pinnedTargets: 27,
+} as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;
 

@@ -32,7 +32,7 @@ export const UNITS: Readonly<Record<string, KeyForm['x_unit']>> = {
 };
 
 const TEXT =
-  /^(raw\.(?!mount)|cloud-init\.|initial\.secureboot\.)|(scriptlet|notes|[_.](cert|key)|provider\.environment)$|^ingress\.routes\..*\.(headers|password)$|^security\.syscalls\.(allow|deny|\w+list)$/;
+  /^(raw\.(?!mount)|cloud-init\.|initial\.secureboot\.)|(scriptlet|notes|[_.](cert|key)|provider\.environment)$|^ingress\.routes\..*\.(backend_ca|headers|password)$|^security\.syscalls\.(allow|deny|\w+list)$/;
 
 export function formOf(name: string, check: Check): KeyForm {
   const refusal = check(NONSENSE);

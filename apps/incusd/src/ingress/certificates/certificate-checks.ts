@@ -1,5 +1,6 @@
 import type { RemedyAction } from '@incus/base/remedy.js';
 import { shellCommand } from '@incus/base/shell-command.js';
+import { caDomains, isInDomain, parseDomains } from '@incus/api/ingress/domains.js';
 import type { RouteCheck } from '@incus/api/ingress/route.js';
 import { ingressSettings } from '@incus/api/ingress/settings.js';
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
@@ -16,6 +17,7 @@ const WAITING: RouteCheck = { status: 'pending', message: 'The certificate is no
 const PROXY_OFF: RouteCheck = { status: 'pending', message: 'Certificates are issued once the proxy is on' };
 const PASSED: RouteCheck = { status: 'ok', message: 'TLS is passed through, so the backend has its own certificate' };
 const TRUST: RemedyAction = { label: "Trust the cluster's CA on your clients", command: 'incus route ca' };
+const ADD_DOMAIN: RemedyAction = { label: "To use the cluster's CA for this name, add it to ingress.private_domains and get the CA again" };
 const ENABLE_ACME: RemedyAction = {
   label: "As an administrator, agree to the ACME CA's terms",
   command: 'incus config set acme.email=ADDRESS acme.agree_tos=true',
@@ -36,15 +38,17 @@ export function certificateChecks(view: View, rows: RouteRows, names: readonly s
   const hosts = hostsWithWildcards(rows, names, presentChoice(view, nowMs));
   const byName = new Map(hosts.map((one) => [one.host, one]));
   const plans = planOrders(view, hosts, nowMs);
+  const domains = caDomains(parseDomains(readServerConfig(view)['ingress.private_domains']));
   return (name) => {
     if (isPassedThrough(rows.servedClaimsOf(name))) return PASSED;
     const host = byName.get(name);
     const plan = plans.get(name);
-    return host === undefined || plan === undefined ? WAITING : checkOf(host, plan, nowMs);
+    const trust = domains.some((domain) => isInDomain(name, domain)) ? TRUST : ADD_DOMAIN;
+    return host === undefined || plan === undefined ? WAITING : checkOf(host, plan, trust, nowMs);
   };
 }
 
-function checkOf({ served, candidates, project }: RoutedHost, plan: HostPlan, nowMs: number): RouteCheck {
+function checkOf({ served, candidates, project }: RoutedHost, plan: HostPlan, trust: RemedyAction, nowMs: number): RouteCheck {
   if (served === undefined || !isValidAt(served, nowMs)) return WAITING;
   const isOwn = served.source === 'cluster';
   const present = isOwn ? "Signed by the cluster's CA" : `Issued by ${served.issuer}, valid until ${timeOf(served.expiresMs)}`;
@@ -62,8 +66,8 @@ function checkOf({ served, candidates, project }: RoutedHost, plan: HostPlan, no
     const remove = { label: 'Remove it', command: commandIn(project, 'remove', expired.fingerprint.slice(0, 12)) };
     return warning(`${present}, because the uploaded certificate expired at ${timeOf(expired.expiresMs)}`, uploadTo(project), remove);
   }
-  if (plan.need === 'private') return { status: 'ok', message: present, x_actions: [TRUST] };
-  return warning(`${present}, which browsers do not trust by default`, ...remedies, TRUST);
+  if (plan.need === 'private') return { status: 'ok', message: present, x_actions: [trust] };
+  return warning(`${present}, which browsers do not trust by default`, ...remedies, trust);
 }
 
 /** Empty while the order runs, or is about to for the first time. */

@@ -1,8 +1,15 @@
 /** The CA that signs private names, and every other host until it has a better certificate. */
 import { createECDH, createHash, createPrivateKey, X509Certificate } from 'node:crypto';
+import { caDomains, parseDomains } from '@incus/api/ingress/domains.js';
 import { attribute, bitString, der, extension, integer, OID, oid, pem, sequence, signCertificate } from '@incus/client/x509.js';
-import { type CertificateFacts, findRouteCa, pinRouteCa } from '@incus/db/repositories/ingress/route-certificates.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import {
+  type CertificateFacts,
+  findRouteCa,
+  pinRouteCa,
+  replaceRouteCaCertificate,
+} from '@incus/db/repositories/ingress/route-certificates.repository.js';
+import { readSettings } from '@incus/db/repositories/server/server-config.repository.js';
+import type { Store, View } from '@incus/db/store/store.js';
 import type { KeyPair } from '@incus/drivers/acme/lego.js';
 import { factsOf } from './certificate-facts.js';
 
@@ -32,20 +39,46 @@ const nameOf = (commonName: string): Buffer => sequence(attribute(OID.commonName
 const caNameOf = (keyId: Buffer): Buffer => nameOf(`Incus route CA ${keyId.toString('hex', 0, 4)}`);
 const forServers = (): Buffer => extension(OID.extendedKeyUsage, false, sequence(oid(OID.serverAuth)));
 
-/** Creates it at the first call. */
-export async function clusterCa(store: Store): Promise<KeyPair> {
-  const stored = store.readNow(findRouteCa);
-  if (stored !== undefined) return stored;
-  const { publicKey, privateKey: key } = newKeys();
+const ALL_ADDRESSES = [Buffer.alloc(8), Buffer.alloc(32)];
+
+/** Whoever gets the key could otherwise pose as any site to the clients that trust it. */
+function nameConstraints(view: View): Buffer {
+  const domains = caDomains(parseDomains(readSettings(view).text('ingress.private_domains')));
+  const permitted = domains.map((domain) => sequence(der(0x82, Buffer.from(domain))));
+  const excluded = ALL_ADDRESSES.map((subnet) => sequence(der(0x87, subnet)));
+  return extension(OID.nameConstraints, true, sequence(der(0xa0, ...permitted), der(0xa1, ...excluded)));
+}
+
+function caCertificate(publicKey: Buffer, key: string, constraints: Buffer): string {
   const name = caNameOf(keyIdOf(publicKey));
   const extensions = [
     extension(OID.basicConstraints, true, sequence(der(0x01, Buffer.from([0xff])), integer(Buffer.from([0])))), // a CA with none below it
     extension(OID.keyUsage, true, bitString(Buffer.from([0x06]), 1)), // signs certificates and CRLs
     forServers(),
+    constraints,
     extension(OID.subjectKeyIdentifier, false, der(0x04, keyIdOf(publicKey))),
   ];
-  const certificate = signCertificate({ issuer: name, subject: name, ...CA_VALIDITY, publicKey, extensions }, createPrivateKey(key));
+  return signCertificate({ issuer: name, subject: name, ...CA_VALIDITY, publicKey, extensions }, createPrivateKey(key));
+}
+
+/** Creates it at the first call. */
+export async function clusterCa(store: Store): Promise<KeyPair> {
+  const stored = store.readNow(findRouteCa);
+  if (stored !== undefined) return stored;
+  const { publicKey, privateKey: key } = newKeys();
+  const certificate = caCertificate(publicKey, key, store.readNow(nameConstraints));
   return store.transaction(async (tx) => pinRouteCa(tx, { certificate, key }));
+}
+
+/** For clients. It is signed again when the private domains have changed. The key stays, so the earlier certificates keep working. */
+export async function currentCaCertificate(store: Store): Promise<string> {
+  const { certificate, key } = await clusterCa(store);
+  const constraints = await store.read(nameConstraints);
+  const stored = new X509Certificate(certificate);
+  if (stored.raw.includes(constraints)) return certificate;
+  const current = caCertificate(stored.publicKey.export({ type: 'spki', format: 'der' }), key, constraints);
+  await store.transaction(async (tx) => replaceRouteCaCertificate(tx, current));
+  return current;
 }
 
 /** The present. It is one instant, unless the system time has jumped: then either end may be right. */

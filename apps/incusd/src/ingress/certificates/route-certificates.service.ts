@@ -25,7 +25,7 @@ import { certificateChecks } from './certificate-checks.js';
 import { type Choice, hostsByCertificate, hostsWithWildcards, presentChoice, routedHosts } from './certificate-choice.js';
 import { certificateEvent } from './certificate-event.js';
 import { readCertificateFiles } from './certificate-files.js';
-import { clusterCa } from './cluster-ca.js';
+import { currentCaCertificate } from './cluster-ca.js';
 import { planOrders } from './order-plan.js';
 import { RouteIndex } from '../core/route-index.js';
 import type { RouteRows } from '../core/route-rows.js';
@@ -107,7 +107,7 @@ export class RouteCertificatesService {
 
   /** Clients can be given it before the first route exists. */
   async ca(): Promise<RouteCa> {
-    return { certificate: (await clusterCa(this.store)).certificate };
+    return { certificate: await currentCaCertificate(this.store) };
   }
 }
 

@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
@@ -70,20 +70,25 @@ afterAll(async () => {
   await slice.dispose();
 });
 
-test("every host gets a certificate of the cluster's CA that passes strict verification", async () => {
+test("every host gets a certificate of the cluster's CA that passes strict verification, if it is in the CA's domains", async () => {
   const long = `${'a'.repeat(63)}.lan`;
   await route('default', `shop.test,wiki,${long}`);
   await served(long, 'cluster');
   const ca = join(slice.dir, 'routes.crt');
-  writeFileSync(ca, (await slice.ok<RouteCa>('GET', '/1.0/x-route-ca')).certificate);
+  const saveCa = async (): Promise<void> => writeFileSync(ca, (await slice.ok<RouteCa>('GET', '/1.0/x-route-ca')).certificate);
+  await saveCa();
   const verify = ['verify', '-x509_strict', '-purpose', 'sslserver', '-auth_level', '2', '-CAfile', ca, '-verify_hostname'];
   const all = (await hostsAt(choiceAt())).map(({ host, served: one }) => ({
     hosts: [host],
     pem: slice.store.readNow((view) => readCertificatePem(view, one!.id)),
   }));
-  expect(all.map(({ pem, hosts }) => execFileSync('openssl', [...verify, ...hosts], { input: pem }).toString())).toEqual(
-    Array(3).fill('stdin: OK\n'),
-  );
+  const refused = (): string[] =>
+    all.flatMap(({ pem, hosts }) => (spawnSync('openssl', [...verify, ...hosts], { input: pem }).status === 0 ? [] : hosts));
+  expect(refused()).toEqual(['wiki']);
+  await slice.ok('PATCH', '/1.0', { config: { 'ingress.private_domains': 'wiki' } });
+  await saveCa();
+  expect(refused()).toEqual([]);
+  await slice.ok('PATCH', '/1.0', { config: { 'ingress.private_domains': '' } });
   const read = await Promise.all(all.map(({ pem }) => readCertificateFiles({ certificate: pem }, Date.now())));
   const facts = read.map(({ certificate }) => factsOf(certificate));
   expect(slice.store.readNow(listRouteCertificates)).toMatchObject(facts);

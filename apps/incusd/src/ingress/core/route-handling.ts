@@ -1,7 +1,7 @@
 /** What the options of a route mean, given the other routes of its host and the server's settings. */
 import { createHash, hash } from 'node:crypto';
 import { isInDomain, isPrivateName, parseDomains } from '@incus/api/ingress/domains.js';
-import { DEFAULT_HOST, isPassthrough, routeName } from '@incus/api/ingress/route-config.js';
+import { DEFAULT_HOST, hasOutsideTls, isPassthrough, routeName } from '@incus/api/ingress/route-config.js';
 import { isLocking } from '@incus/api/ingress/route-locks.js';
 import {
   BACKEND_PROTOCOLS,
@@ -18,6 +18,7 @@ import { isTrue } from '@incus/api/values/go-text.js';
 import type { RouteClaim } from '@incus/db/repositories/ingress/routes.repository.js';
 import { PRIVATE_SUBNETS } from '@incus/drivers/haproxy/ingress/config-words.js';
 import type { Handling } from '@incus/drivers/haproxy/ingress/route-handling.js';
+import { authoritiesOf, type TargetTrust } from '@incus/drivers/haproxy/ingress/target-trust.js';
 import type { LockedClaim } from './locked-claims.js';
 
 export interface RoutePolicy {
@@ -64,6 +65,12 @@ const usersOf = (passwords: string | undefined, salt: Buffer): Handling['users']
     ...(parseHash(secret) ?? { salt, digest: createHash('sha256').update(secret).update(salt).digest() }),
   }));
 
+/** Undefined for a route that needs none, and while it has none that is usable. */
+export function trustOf(route: RouteClaim): TargetTrust | undefined {
+  const { backend_ca: ca, backend_name: name = '' } = route.options;
+  return ca && hasOutsideTls(route) && authoritiesOf(ca) !== '' ? { ca, name } : undefined;
+}
+
 /** @param sharers The claims of one route. @param ofHost Those of its host. */
 export function handlingOf(sharers: readonly LockedClaim[], ofHost: readonly RouteClaim[], policy: RoutePolicy): Handling {
   const first = sharers[0]!;
@@ -75,8 +82,10 @@ export function handlingOf(sharers: readonly LockedClaim[], ofHost: readonly Rou
     const httpPort = options.http_port ? Number(options.http_port) : undefined;
     return { ...plain, protocol: 'http', servesPlain: false, passthrough: { httpPort, sendsProxy: isTrue(options.proxy_protocol) } };
   }
+  const trust = trustOf(first);
   return {
     ...plain,
+    ...(trust && { trust }),
     users: usersOf(options.password, Buffer.from(routeId(first.projectId, routeName(first)))),
     protocol: speaksTls ? 'https' : (BACKEND_PROTOCOLS.find((one) => one === options.backend) ?? 'http'),
     redirect: redirectUrl(options.redirect ?? '', policy),

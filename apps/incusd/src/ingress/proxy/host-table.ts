@@ -22,7 +22,7 @@ import { OwnProxy } from './own-proxy.js';
 import { type RouteFacts, routeTable, serverTarget, type TableRoute } from './route-table.js';
 
 /** What all hosts depend on. */
-export interface Surroundings extends Pick<RouteFacts, 'self' | 'relays' | 'policy' | 'console'> {
+export interface Surroundings extends Pick<RouteFacts, 'self' | 'relays' | 'policy' | 'verifiesTargets' | 'console'> {
   /** The value of `acme.ca_url`. */
   readonly caUrl: string;
 }

@@ -157,6 +157,7 @@ export class ProxyReconciler {
       relays: this.relaysTo(this.otherProxies(), settings),
       caUrl: this.store.readNow(presentChoice).caUrl,
       policy: routePolicyOf(globalConfigNow(this.store)),
+      verifiesTargets: this.peers.gate.has('pinnedTargets'),
       console: this.own.consoleSocket,
     };
     await this.table.update(surroundings, () => void this.passes.now());

@@ -23,6 +23,7 @@ function facts(states: readonly RouteBackendState[], { isDoubtful = false, proje
     backends,
     relays: new Map([[2, { target: RELAY, isDoubtful }]]),
     policy: { privateDomains: [], httpsPort: 443 },
+    verifiesTargets: true,
     console: undefined,
   };
 }
@@ -50,4 +51,13 @@ test('after a move, the address that the former member has reported is not used'
 test('a name that passes to a different project gets a new ID, and so new counters', () => {
   const before = routeTable(facts(['online']), [], 0);
   expect(routeTable(facts(['online'], { projectId: 2 }), before, 0)[0]?.id).not.toBe(before[0]?.id);
+});
+
+test('a target outside the cluster that speaks TLS gets no request without a pin', () => {
+  const targetsAt = (to: string): unknown => {
+    const given = facts(['online']);
+    const claims = given.claims.map((claim) => ({ ...claim, instanceId: 0, options: { to, backend: 'https' } }));
+    return routeTable({ ...given, claims }, [], 0)[0]?.targets.length;
+  };
+  expect(['192.0.2.9', '127.0.0.1'].map(targetsAt)).toEqual([0, 1]);
 });

@@ -1,4 +1,4 @@
-import { byRouteName } from '@incus/api/ingress/route-config.js';
+import { byRouteName, hasOutsideTls } from '@incus/api/ingress/route-config.js';
 import { CONSOLE_TARGET } from '@incus/api/ingress/route-options.js';
 import { backendKey, type RouteBackendRecord } from '@incus/db/repositories/ingress/proxies.repository.js';
 import { type RouteClaim, SERVER_ID } from '@incus/db/repositories/ingress/routes.repository.js';
@@ -17,6 +17,8 @@ export interface RouteFacts {
   /** The proxies of the other members, by node ID. A doubtful one is silent or has reported an error. */
   readonly relays: ReadonlyMap<number, { readonly target: Target; readonly isDoubtful: boolean }>;
   readonly policy: RoutePolicy;
+  /** False until the cluster can store their pins. */
+  readonly verifiesTargets: boolean;
   /** Where this member's API listens. */
   readonly console: Socket | undefined;
 }
@@ -57,7 +59,8 @@ export function routeTable(facts: RouteFacts, previous: readonly TableRoute[], n
     const before = known.get(name)?.projectId === projectId ? known.get(name) : undefined;
     const own = sharers.filter((claim) => claim.projectId === projectId);
     const handling = handlingOf(own, claims, facts.policy);
-    const places = handling.redirect === '' ? own.map(placeOf) : [];
+    const isUnverified = facts.verifiesTargets && own.some(hasOutsideTls) && !handling.passthrough && !handling.trust;
+    const places = handling.redirect === '' && !isUnverified ? own.map(placeOf) : [];
     const online = places.filter(({ state, target }) => state === 'online' && target !== undefined);
     // A member whose daemon is down is silent too, and its proxy still serves.
     const certain = online.filter(({ isDoubtful }) => !isDoubtful);

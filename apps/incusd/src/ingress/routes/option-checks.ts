@@ -1,4 +1,5 @@
 /** The options of a route as its status shows them. */
+import { X509Certificate } from 'node:crypto';
 import { isPassthrough } from '@incus/api/ingress/route-config.js';
 import {
   givenOptions,
@@ -7,17 +8,25 @@ import {
   parseRedirect,
   type RouteOptionName,
   type RouteOptions,
+  SYSTEM_CAS,
 } from '@incus/api/ingress/route-options.js';
 import { routeUsersOf } from '@incus/api/ingress/route-passwords.js';
 import type { RouteCheck } from '@incus/api/ingress/route.js';
 import type { RouteClaim } from '@incus/db/repositories/ingress/routes.repository.js';
 import { LOOPBACK_SUBNETS } from '@incus/drivers/haproxy/ingress/config-words.js';
+import { authoritiesOf } from '@incus/drivers/haproxy/ingress/target-trust.js';
 import { isPassedThrough, type RoutePolicy, visitorsOf } from '../core/route-handling.js';
 import type { RouteRows } from '../core/route-rows.js';
 
 function withoutSecrets({ password, ...options }: RouteOptions): RouteOptions {
   const users = routeUsersOf(password).map(({ name }) => name);
   return users.length === 0 ? options : { ...options, password: users.join() };
+}
+
+function shownAuthority(ca: string): string {
+  if (ca === SYSTEM_CAS) return ca;
+  const pem = authoritiesOf(ca);
+  return pem === '' ? 'invalid' : `sha256:${new X509Certificate(pem).fingerprint256.replaceAll(':', '').toLowerCase()}`;
 }
 
 /** @param sharers All claims of the route. @param ofHost Those of its host. */
@@ -27,6 +36,7 @@ export function shownOptions(sharers: readonly RouteClaim[], ofHost: readonly Ro
   return {
     ...(visitors !== 'any' && { allow: visitors === 'local' ? LOOPBACK_SUBNETS.join() : 'private' }),
     ...options,
+    ...(options.backend_ca && { backend_ca: shownAuthority(options.backend_ca) }),
     ...(isPassedThrough(ofHost) && { passthrough: 'true' }),
   };
 }

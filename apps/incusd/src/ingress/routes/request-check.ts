@@ -1,4 +1,5 @@
 /** Judges what the members have got for one route. */
+import { withPort } from '@incus/api/ingress/route-config.js';
 import { CONSOLE_TARGET } from '@incus/api/ingress/route-options.js';
 import type { Route, RouteCheck } from '@incus/api/ingress/route.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -42,6 +43,10 @@ function remediesOf({ name, project, backends, options = {} }: Route, { outcome,
     return [{ label: 'If the backend speaks HTTPS', command: `${adding} --backend https` }, log];
   const protocol = options.passthrough ? 'TLS' : (options.backend ?? 'http');
   const port = { label: `Check that the backend listens on port ${backends[0]?.port}, and speaks ${protocol} there` };
+  if (status === 503 && options.backend_ca) {
+    const command = `${incus('route add', [withPort(name, backends[0]?.port)], { project })} --backend-ca=`;
+    return [port, { label: 'If you have replaced or renewed its certificate, pin the new one', command }, log];
+  }
   return outcome === 'closed' || status === 502 || status === 503 ? [port, log] : [log];
 }
 

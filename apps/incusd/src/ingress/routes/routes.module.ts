@@ -5,12 +5,13 @@ import { RouteLogs } from './route-logs.js';
 import { RouteTrials } from './route-trials.js';
 import { RoutesController } from './routes.controller.js';
 import { RoutesService } from './routes.service.js';
+import { TargetPins } from './target-pins.js';
 import { RouteIndexModule } from '../core/route-index.module.js';
 
 @Module({
   imports: [ProxyModule, RouteIndexModule],
   controllers: [RoutesController],
-  providers: [KeptLocksService, RouteLogs, RoutesService, RouteTrials],
-  exports: [RoutesService],
+  providers: [KeptLocksService, RouteLogs, RoutesService, RouteTrials, TargetPins],
+  exports: [RoutesService, TargetPins],
 })
 export class RoutesModule {}

@@ -31,6 +31,7 @@ import type { RouteRows } from '../core/route-rows.js';
 import { routePolicyOf } from '../core/route-handling.js';
 import { optionsProblem, redirectCircle, shownOptions } from './option-checks.js';
 import { ANSWER_MS, type Freshness, RouteTrials } from './route-trials.js';
+import { TargetPins } from './target-pins.js';
 import { troubledRoutes } from './troubled-routes.js';
 
 const DNS_PATIENCE_MS = 500;
@@ -80,6 +81,7 @@ export class RoutesService implements OnModuleDestroy {
     @PeersOf private readonly peers: Peers,
     @Inject(RouteIndex) private readonly index: RouteIndex,
     @Inject(RouteTrials) private readonly trials: RouteTrials,
+    @Inject(TargetPins) private readonly pins: TargetPins,
   ) {}
 
   onModuleDestroy(): void {
@@ -150,7 +152,8 @@ export class RoutesService implements OnModuleDestroy {
       // The route may have gone since the list began.
       const sharers = present.length === 0 ? claims : present;
       const { backends, check } = backendsOf(claims);
-      const backend = (check.status === 'ok' ? (redirectCircle(rows, sharers[0]!) ?? optionsProblem(sharers, ofHost)) : undefined) ?? check;
+      const problem = this.pins.checkOf(sharers[0]!) ?? redirectCircle(rows, sharers[0]!) ?? optionsProblem(sharers, ofHost);
+      const backend = (check.status === 'ok' ? problem : undefined) ?? check;
       const dns = dnsCheck(host, this.dns.of(nameToLookUp(host) ?? host), addresses);
       const checks = { proxy: proxyOf(host), dns, certificate: certificateOf(host), backend };
       const options = shownOptions(sharers, ofHost, policy);

@@ -21,12 +21,23 @@ import { floats, ListenerChecks } from '../../networks/listeners/listener-checks
 import { StoreOf } from '../../core/store.port.js';
 import { type Change, NOTHING, type Planned, type Requests } from './changes.js';
 import type { ForwardContent, ForwardRecord } from './setup-records.js';
+import type { PlannedStack } from './stack-planner.js';
 
 /** The address of an instance on a mesh network. */
 interface Target {
   readonly network: NetworkRecord;
   readonly address: string;
 }
+
+interface Addition {
+  /** Whether a port that leads to this NIC gets its new target. Undefined: no NIC has its target address. */
+  readonly mayReplace?: (nic: MeshPortRecord | undefined) => boolean;
+  readonly description?: string;
+}
+
+/** A port with this description is closed when the files of that stack no longer have it. */
+export const filePortDescription = ({ name, project }: Pick<PlannedStack, 'name' | 'project'>): string =>
+  `From the files of stack ${project}/${name}`;
 
 /** Plans the forward that leads a floating address to an instance. */
 @Injectable()
@@ -37,17 +48,13 @@ export class AddressPlanner {
     @LanOf private readonly lan: Lan,
   ) {}
 
-  /**
-   * A forward that has the address already gets the ports that it lacks.
-   * @param mayReplace Whether a port that leads to this NIC gets its new target. Undefined: no NIC has its target address.
-   * @throws Fault
-   */
+  /** A forward that has the address already gets the ports that it lacks. @throws Fault */
   async add(
     caller: Caller,
     instance: InstanceRecord,
     listen: string,
     portTexts: readonly string[],
-    mayReplace: (nic: MeshPortRecord | undefined) => boolean = () => false,
+    { mayReplace = () => false, description = '' }: Addition = {},
   ): Promise<Planned> {
     const ip = parsedAddress(listen);
     const listenAddress = formatIp(ip);
@@ -59,7 +66,9 @@ export class AddressPlanner {
       throw invalid(`Instance ${quote(instance.name)} has no IPv${ip.family} address on a mesh network, which a floating address needs`);
     const { network } = target;
     const stored = this.forwardOf(caller, network, listenAddress);
-    const added = portTexts.map((text) => portOf(text, target.address)).filter((port) => !stored?.ports.some((one) => isSame(one, port)));
+    const added = portTexts
+      .map((text) => ({ ...portOf(text, target.address), description }))
+      .filter((port) => !stored?.ports.some((one) => isSame(one, port)));
     if (added.length === 0) return NOTHING;
     const nicOf = (port: NetworkForwardPort): MeshPortRecord | undefined =>
       this.store.readNow((view) => findPortWith(view, network.id, `ipv${ip.family}`, canonicalValue(port.target_address)));
@@ -119,8 +128,43 @@ export class AddressPlanner {
     throw invalid(`No port of ${listenAddress} is forwarded to ${instances.map(({ name }) => quote(name)).join(' or ')}`);
   }
 
+  /**
+   * Closes the ports that the files of a stack have opened, except these. One of these that is open already becomes that of the files.
+   * @param listen Empty: the files have no address. @throws Fault
+   */
+  limit(caller: Caller, stack: PlannedStack, listen: string, portTexts: readonly string[]): Planned {
+    const mark = filePortDescription(stack);
+    const listenAddress = listen === '' ? '' : formatIp(parsedAddress(listen));
+    const wanted = portTexts.map((text) => portText(portOf(text, '')));
+    const nics = this.store.readNow((view) => stack.services.flatMap(({ id }) => listPortsOfInstance(view, id)));
+    const changes = [...new Set(nics.map(({ networkId }) => networkId))].flatMap((id) => {
+      const own = nics.flatMap(({ networkId, ipv4, ipv6 }) => (networkId === id ? [ipv4, ipv6] : []));
+      const network = { id, name: this.store.readNow((view) => findMeshById(view, id))?.name ?? '' };
+      const forwards = this.store.readNow((view) => listNetworkForwards(view, id));
+      return forwards.flatMap(({ listenAddress: address, description, config, ports }): Change[] => {
+        const isWanted = (port: NetworkForwardPort): boolean => address === listenAddress && wanted.includes(portText(port));
+        const closed = ports.filter((port) => port.description === mark && !isWanted(port));
+        const adopted = ports.filter(
+          (port) => port.description === '' && isWanted(port) && own.includes(canonicalValue(port.target_address)),
+        );
+        if (closed.length + adopted.length === 0) return [];
+        this.forwardOf(caller, network, address);
+        const kept = ports
+          .filter((port) => !closed.includes(port))
+          .map((port) => (adopted.includes(port) ? { ...port, description: mark } : port));
+        const text =
+          closed.length > 0
+            ? `Stop forwarding ${closed.map(portText).join(', ')} of ${address}, which the files no longer have`
+            : `Record that the files have ${adopted.map(portText).join(', ')} of ${address}`;
+        const after = kept.length === 0 && !config['target_address'] ? null : { ports: kept };
+        return [{ text, ...forwardChange(caller.project, network, { address, before: { description, config, ports }, after }) }];
+      });
+    });
+    return { changes, notes: [] };
+  }
+
   /** @throws Fault `forbidden`, before the caller learns anything about the address */
-  private forwardOf(caller: Caller, { id, name }: NetworkRecord, address: string): NetworkForwardRecord | undefined {
+  private forwardOf(caller: Caller, { id, name }: Pick<NetworkRecord, 'id' | 'name'>, address: string): NetworkForwardRecord | undefined {
     return this.store.readNow((view) => {
       if (!mayRequest(view, caller, 'PUT', { ...bareObject('network', name), project: caller.project }))
         throw new Fault(

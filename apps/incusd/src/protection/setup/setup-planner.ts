@@ -20,7 +20,7 @@ import { keepsQuorumWithout } from '../../core/member/fault-tolerance.js';
 import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { StoreOf } from '../../core/store.port.js';
-import { AddressPlanner } from './address-planner.js';
+import { AddressPlanner, filePortDescription } from './address-planner.js';
 import { joined, NOTHING, type Planned } from './changes.js';
 import { CopyPlanner } from './copy-planner.js';
 import { planHealing, planWithoutHealing } from './healing-plan.js';
@@ -56,6 +56,8 @@ export class SetupPlanner {
     const problem = problemOf(post);
     if (problem !== undefined) throw invalid(problem);
     const stack = await this.store.read((view) => namedStack(view, caller, post));
+    if (stack !== undefined && post.action === 'limit-ports')
+      return { ...this.addresses.limit(caller, stack, post.address, post.ports), instances: [] };
     if (stack === undefined && (post.service || post.repository || post.schedule || post.no_backups))
       throw invalid('A service and backups need the name of a stack');
     const instances = await this.store.read((view) => {
@@ -103,9 +105,11 @@ export class SetupPlanner {
     if (target === undefined) return NOTHING;
     if (stack === undefined) return this.addresses.add(caller, target, post.address, post.ports);
     // A file that changes a port or names a different service must not conflict with its earlier version.
-    return this.addresses.add(caller, target, post.address, post.ports, (nic) =>
-      post.service ? nic === undefined || stack.services.some(({ id }) => id === nic.instanceId) : nic?.instanceId === target.id,
-    );
+    return this.addresses.add(caller, target, post.address, post.ports, {
+      mayReplace: (nic) =>
+        post.service ? nic === undefined || stack.services.some(({ id }) => id === nic.instanceId) : nic?.instanceId === target.id,
+      description: post.from_file ? filePortDescription(stack) : '',
+    });
   }
 
   private disable(caller: Caller, instances: readonly InstanceRecord[], { address }: ProtectionPost, stack?: PlannedStack): Planned[] {
@@ -149,6 +153,7 @@ function namesOf({ services }: PlannedStack, { service }: ProtectionPost): strin
 
 function problemOf(post: ProtectionPost): string | undefined {
   const { action, instances, stack, members, interval, address, ports } = post;
+  if (action === 'limit-ports') return stack && ports.length <= LIST_MAX ? undefined : `Name a stack, and at most ${LIST_MAX} ports`;
   if (action !== 'enable' && action !== 'disable') return `Invalid action ${quote(action)}: expected enable or disable`;
   if (stack && instances.length > 0) return 'Name either a stack or instances';
   if (post.no_backups && (post.repository || post.schedule)) return 'A repository and a schedule need backups';

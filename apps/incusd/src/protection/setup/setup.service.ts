@@ -35,7 +35,8 @@ export class ProtectionSetup {
   async begin(caller: Caller, post: ProtectionPost): Promise<Operation> {
     const { changes, instances } = await this.planner.plan(caller, post);
     const enables = post.action === 'enable';
-    return this.runs.begin(caller, { description: enables ? 'Enabling protection' : 'Disabling protection' }, (run) => {
+    const description = post.action === 'disable' ? 'Disabling protection' : 'Enabling protection';
+    return this.runs.begin(caller, { description: post.action === 'limit-ports' ? 'Closing ports' : description }, (run) => {
       const proof: Change = { text: 'Check the failover', make: () => this.untilAutomatic(run, instances) };
       return this.workflow.run(run, enables, instances, enables && instances.length > 0 ? [...changes, proof] : changes);
     });

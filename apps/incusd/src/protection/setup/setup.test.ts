@@ -115,3 +115,18 @@ test('a crash during the first copy undoes the steps before it, except what a us
   expect(stored('db').config).toMatchObject({ ...REPLICATED, 'replication.interval': '1h' });
   expect((await slice.ok<NetworkForward>('GET', `${FORWARDS}/${ADDRESS}`)).ports).toMatchObject([{ listen_port: '25' }]);
 }, 120_000);
+
+test('a port that the files of a stack drop is closed, and one that was added by hand stays', async () => {
+  const devices = { eth0: { type: 'nic', network: 'net0', 'ipv4.address': '10.77.0.20' } };
+  const objects = [{ kind: 'instance', name: 'shop', devices }];
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/x-apply', { set: 'compose.shop', merge: true, objects }))).toBe('');
+  const address = '198.51.100.3';
+  const ports = ['80', '5432', '22'].map((listen_port) => ({ protocol: 'tcp', listen_port, target_address: '10.77.0.20' }));
+  await slice.ok('POST', FORWARDS, { listen_address: address, ports });
+  const openWith = async (files: object): Promise<string> => {
+    expect(await slice.outcome(await slice.ask('POST', URL, { action: 'limit-ports', stack: 'shop', ...files }))).toBe('');
+    return (await slice.ok<NetworkForward>('GET', `${FORWARDS}/${address}`)).ports.map(({ listen_port }) => listen_port).join();
+  };
+  expect(await openWith({ address, ports: ['80', '5432'] })).toBe('80,5432,22');
+  expect([await openWith({ address, ports: ['80:8080'] }), await openWith({})]).toEqual(['80,22', '22']);
+});

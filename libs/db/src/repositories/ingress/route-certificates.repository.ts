@@ -110,5 +110,9 @@ export function pinRouteCa(tx: Tx, ca: PemPair): PemPair {
   return first ?? ca;
 }
 
+/** For the same key. */
+export const replaceRouteCaCertificate = (tx: Tx, certificate: string): void =>
+  void tx.run('UPDATE route_ca SET certificate = ?', certificate);
+
 export const routeCertificateIdsOfProject = (view: View, projectId: number): number[] =>
   certificatesWhere(view, 'project_id = ?', projectId).map(({ id }) => id);

@@ -1,4 +1,5 @@
 /** How the proxy connects for a request. Each server takes its address from the request. */
+import { ANY_NAME } from '@incus/api/ingress/route-options.js';
 import {
   answer,
   CONNECTIONS_MAX,
@@ -15,6 +16,7 @@ import {
   trackProject,
   UNAVAILABLE,
 } from './config-words.js';
+import { type TargetTrust, trustFile } from './target-trust.js';
 
 /** A request whose target accepts no connection enters the proxy again here. */
 const RETRY_SOCKET = 'retry.sock';
@@ -38,7 +40,7 @@ const connect = (...more: string[]): string[] => [
 const PLAIN_SERVER = 'server target 0.0.0.0:0';
 const H2C_SERVER = 'server h2c 0.0.0.0:0 proto h2';
 
-/** Devices and applications mostly have certificates that they have signed themselves. */
+/** For instances and the member itself. No one else can take their addresses. */
 const UNVERIFIED = 'ssl verify none sni var(txn.host)';
 
 const TO_INSTANCE = [
@@ -72,6 +74,20 @@ const OR_TO_SIBLING = [
   'use-server target if TRUE',
   `server retry unix@/${RETRY_SOCKET} send-proxy-v2 pool-max-conn 0`,
 ];
+
+/** HAProxy compares the certificate with the name that it has sent, and without one with none. */
+export function verifiedSection(id: string, { name }: TargetTrust): string[] {
+  const sni = name === ANY_NAME ? '' : ` sni ${name === '' ? 'var(txn.host)' : `str(${name})`}`;
+  const verified = `0.0.0.0:0 ssl verify required ca-file ${trustFile(id)} no-ssl-reuse${sni}`;
+  return section(`backend verified-${id}`, [
+    'retries 1',
+    ...connect(),
+    'use-server h2 if { var(txn.route),field(7,|) -m str h2 }',
+    'use-server https if TRUE',
+    `server https ${verified} alpn http/1.1`,
+    `server h2 ${verified} alpn h2,http/1.1`,
+  ]);
+}
 
 export const BACKEND_SECTIONS = [
   ...section('backend direct', ['retries 15', ...count('var(txn.to)'), ...forwarding('sess.client', 'https'), ...connect(), PLAIN_SERVER]),

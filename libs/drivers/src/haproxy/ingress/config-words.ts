@@ -1,6 +1,7 @@
 /** What the parts of the proxy's configuration have in common. */
 import type { IngressSettings } from '@incus/api/ingress/settings.js';
 import type { Listener } from './listeners.js';
+import type { TargetTrust } from './target-trust.js';
 
 export const ROUTES_MAP = 'routes.map';
 export const TARGETS_MAP = 'targets.map';
@@ -56,6 +57,8 @@ export interface ProxyShape {
   readonly members: readonly string[];
   /** Connections to the HTTPS port pass a TCP stage first, which reads their name. */
   readonly passesTls: boolean;
+  /** Each needs a backend of its own. Only administrators have such targets, so no tenant can cause a reload by them. */
+  readonly trusts: ReadonlyMap<string, TargetTrust>;
   /** How many files a worker can open. */
   readonly filesMax: number;
 }

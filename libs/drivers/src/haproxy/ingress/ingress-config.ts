@@ -1,6 +1,6 @@
 /** The proxy's configuration, valid from HAProxy 2.4 on. It has no text of users: routes are in the maps of `route-maps.ts`. */
 import { globalSection } from '../haproxy.process.js';
-import { BACKEND_SECTIONS } from './backend-sections.js';
+import { BACKEND_SECTIONS, verifiedSection } from './backend-sections.js';
 import { CERTIFICATE_LIST, CONNECTIONS_MAX, LOG_RING, type ProxyShape, SCRIPT, section, since } from './config-words.js';
 import { connectionRules, SOURCES_TABLE } from './connection-rules.js';
 import { addressBind, socketBind } from './listeners.js';
@@ -74,6 +74,7 @@ export const ingressConfig = (shape: ProxyShape): string =>
       ...requestRules(shape),
     ]),
     ...BACKEND_SECTIONS,
+    ...[...shape.trusts].flatMap(([id, trust]) => verifiedSection(id, trust)),
     ...section('backend sources', [SOURCES_TABLE]),
     ...(shape.passesTls ? passingSections(shape) : []),
     '',

@@ -9,6 +9,7 @@ import { ProxyCertificates } from './proxy-certificates.js';
 import { PROXY_SCRIPT } from './proxy-script.js';
 import { type LoggedRequest, requestsIn } from './request-log.js';
 import { type CommonEntries, mapChanges, type ProxiedRoute, type RouteMaps, type Target, targetText } from './route-maps.js';
+import { authoritiesOf, trustFile } from './target-trust.js';
 import { WantedMaps } from './wanted-maps.js';
 
 export interface WantedProxy extends Pick<ProxyShape, 'listeners' | 'settings' | 'members'>, CommonEntries {
@@ -82,9 +83,11 @@ export class IngressProxy {
   async converge(wanted: WantedProxy): Promise<boolean> {
     this.certificates.settleWildcards();
     const running = await this.runningConfig();
-    const files = { [RELAY_KEY]: wanted.relay.own, [RELAY_PEERS]: wanted.relay.trusted.join(''), [SCRIPT]: PROXY_SCRIPT };
+    const { trusts } = this.maps;
+    const authorities = Object.fromEntries([...trusts].map(([id, { ca }]) => [trustFile(id), authoritiesOf(ca)]));
+    const files = { [RELAY_KEY]: wanted.relay.own, [RELAY_PEERS]: wanted.relay.trusted.join(''), [SCRIPT]: PROXY_SCRIPT, ...authorities };
     if (this.maps.hasPassthrough) this.passedAtMs = performance.now();
-    const shape = { ...wanted, passesTls: performance.now() < this.passedAtMs + PASSING_MS, filesMax: openFilesMax() };
+    const shape = { ...wanted, trusts, passesTls: performance.now() < this.passedAtMs + PASSING_MS, filesMax: openFilesMax() };
     const config = `# Files: ${hash('sha256', JSON.stringify(files))}\n${ingressConfig(shape)}`;
     // Before a reload: the workers must follow the routes even if it fails.
     const isDone = running !== '' && (await this.follow(wanted));

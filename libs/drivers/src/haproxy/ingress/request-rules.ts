@@ -192,6 +192,7 @@ const CHOOSE_TARGET = [
   `http-request lua.wait if !placed !{ sc0_conn_cur gt ${WAITING_PER_ROUTE} } !{ sc1_conn_cur gt ${SHARE_OF_PROJECT} } || !placed relayed !{ sc1_conn_cur gt ${SHARE_OF_PROJECT} }`,
   // Only the last proxy changes the path, because each finds the route by it.
   'acl last var(txn.to) -m end |instance',
+  `http-request set-var(txn.trust) str(trust.),concat(,txn.id),map(${TARGETS_MAP}) if last`,
   `http-request lua.change-request if ${hasFlag('changesRequest')} last`,
   `http-response lua.change-response if ${hasFlag('changesResponse')} last`,
   'http-response sc-inc-gpc0(0)',
@@ -200,6 +201,8 @@ const CHOOSE_TARGET = [
 /** A request that enters the proxy again must be unchanged, and its backend must speak plain HTTP. */
 const CHOOSE_BACKEND = [
   'use_backend direct unless routed',
+  // A worker that lacks this backend takes the default one.
+  'use_backend verified-%[var(txn.trust)] if last { var(txn.trust) -m found }',
   `use_backend shared-%[var(txn.to),field(3,|)]s if { var(txn.count) -m int gt 1 } { req.hdr_cnt(${HOP_HEADER}) lt ${HOPS_MAX / 2} } placed` +
     ` { var(txn.route),field(7,|) -m str http } !${hasFlag('changesRequest')} !${hasFlag('passthrough')}`,
   'use_backend tried if last trial',

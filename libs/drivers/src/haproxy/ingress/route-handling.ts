@@ -3,12 +3,15 @@ import type { BackendProtocol } from '@incus/api/ingress/route-options.js';
 import type { SaltedDigest } from '@incus/api/ingress/route-passwords.js';
 import { networkAddress, parseCidr, parseIp } from '@incus/api/values/address.js';
 import { FLAGS } from './config-words.js';
+import type { TargetTrust } from './target-trust.js';
 
 export interface Handling {
   /** `local`: only the server itself. A list has addresses and subnets. */
   readonly visitors: 'any' | 'private' | 'local' | readonly string[];
   readonly users: readonly (SaltedDigest & { readonly name: string })[];
   readonly protocol: BackendProtocol;
+  /** For a target outside the cluster that speaks TLS. Its `ca` must have authorities. */
+  readonly trust?: TargetTrust;
   /** A URL. Empty: none. */
   readonly redirect: string;
   readonly stripsPath: boolean;

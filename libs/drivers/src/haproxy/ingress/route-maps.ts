@@ -8,6 +8,7 @@
  * | routes | `^HOST/PATH/` in lower case, if the host is `locked` | ID, `locked` or `open` |
  * | targets | `N.any.ID`, `N.own.ID`, `last.ID` | address, port, `instance` or `member` |
  * | targets | `options.ID` | path, redirect, allowed ranges, users, headers |
+ * | targets | `trust.ID` | the ID of the backend that verifies the route's target |
  * | targets | `host.HOST`, if a route of it has a path | `locked` if one of its routes refuses some visitors, else `open` |
  * | targets | `account`, `order.HOST` | the thumbprint of the ACME account; that the cluster answers the challenges of the host |
  * | targets | `trial` | the secret from which the tokens of trials are made |
@@ -16,6 +17,7 @@
 import type { RuntimeCommand } from '../runtime-api.js';
 import { DIRECT_MAP, FLAGS, ROUTES_MAP, TARGETS_MAP } from './config-words.js';
 import { flagsOf, type Handling, isLocked, optionsText, PLAIN_HANDLING } from './route-handling.js';
+import { trustId } from './target-trust.js';
 
 export interface Target {
   /** What this member connects to itself, or the proxy of a different member. */
@@ -83,6 +85,7 @@ export function routeMaps(all: readonly ProxiedRoute[], { thumbprint, ordered = 
     const options = hasScript ? optionsText(handling, handling.prefix ?? name.slice(host.length)) : '';
     // HAProxy would refuse the entry, and all changes after it. Without it, only this route answers 503.
     if (hasScript && options.length <= ENTRY_BYTES_MAX) places.set(`options.${id}`, options);
+    if (handling.trust !== undefined) places.set(`trust.${id}`, trustId(handling.trust));
     for (const [index, target] of targets.entries()) places.set(`${index}.any.${id}`, targetText(target));
     for (const [index, target] of own.entries()) places.set(`${index}.own.${id}`, targetText(target));
     if (lastResort !== undefined) places.set(`last.${id}`, targetText(lastResort));
@@ -108,7 +111,7 @@ function payloadsOf(entries: readonly (readonly [string, string])[]): string[] {
   return payloads;
 }
 
-/** In an order in which every route has its targets and options. */
+/** In an order in which every route has its targets and options, and every target its trust. */
 export function mapChanges(before: RouteMaps, after: RouteMaps): RuntimeCommand[] {
   const commands: RuntimeCommand[] = [];
   for (const map of [TARGETS_MAP, ROUTES_MAP, DIRECT_MAP] as const) {
@@ -120,6 +123,6 @@ export function mapChanges(before: RouteMaps, after: RouteMaps): RuntimeCommand[
     for (const payload of payloadsOf(added)) commands.push({ line: `add map ${map}`, payload, discreetly: `add map ${map}` });
   }
   for (const map of [DIRECT_MAP, ROUTES_MAP, TARGETS_MAP] as const)
-    for (const key of before[map].keys()) if (!after[map].has(key)) commands.push({ line: `del map ${map} ${key}` });
+    for (const key of [...before[map].keys()].reverse()) if (!after[map].has(key)) commands.push({ line: `del map ${map} ${key}` });
   return commands;
 }

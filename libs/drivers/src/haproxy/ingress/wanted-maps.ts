@@ -1,6 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { type CommonEntries, mapText, type ProxiedRoute, routeMaps, type RouteMaps } from './route-maps.js';
+import { type TargetTrust, trustId } from './target-trust.js';
 
 /** The entries of so many hosts are written in one turn of the event loop. */
 const SLICE = 500;
@@ -11,6 +12,7 @@ export class WantedMaps {
   /** What the changed hosts had at the last {@link takeChange}. */
   private readonly former = new Map<string, readonly ProxiedRoute[]>();
   private readonly passing = new Set<string>();
+  private readonly trustsByHost = new Map<string, readonly TargetTrust[]>();
   private common: CommonEntries = {};
 
   get hostCount(): number {
@@ -21,6 +23,12 @@ export class WantedMaps {
     return this.passing.size > 0;
   }
 
+  /** By their IDs, in the order of those. */
+  get trusts(): ReadonlyMap<string, TargetTrust> {
+    const all = [...this.trustsByHost.values()].flat().map((trust) => [trustId(trust), trust] as const);
+    return new Map(all.sort(([a], [b]) => a.localeCompare(b)));
+  }
+
   set(host: string, routes: readonly ProxiedRoute[]): void {
     const before = this.routes.get(host) ?? [];
     if (isDeepStrictEqual(before, routes)) return;
@@ -29,6 +37,9 @@ export class WantedMaps {
     else this.routes.set(host, routes);
     if (routes.some(({ handling }) => handling?.passthrough)) this.passing.add(host);
     else this.passing.delete(host);
+    const trusts = routes.flatMap(({ handling }) => handling?.trust ?? []);
+    if (trusts.length === 0) this.trustsByHost.delete(host);
+    else this.trustsByHost.set(host, trusts);
   }
 
   /** @returns The entries of the hosts that have changed since the last call. */

@@ -1,5 +1,5 @@
-/** The upgrade steps that concern the locks of routes. */
-import { routeName, routesOf, wildcardOf } from '@incus/api/ingress/route-config.js';
+/** The upgrade steps that concern routes. */
+import { hasOutsideTls, isPassthrough, routeName, routesOf, wildcardOf } from '@incus/api/ingress/route-config.js';
 import { inheritanceAmong, isLocking } from '@incus/api/ingress/route-locks.js';
 import { weakPasswordError } from '@incus/api/ingress/route-passwords.js';
 import type { ServerFacts } from './server-facts.js';
@@ -22,3 +22,6 @@ export const weakRoutePasswords = (facts: ServerFacts): string[] =>
 
 export const routesWithVisitorLists = ({ routes }: ServerFacts): string[] =>
   routes.flatMap(({ name, options }) => (isLocking('allow', options?.allow) ? `route ${name}` : []));
+
+export const routesWithOutsideTls = ({ config }: ServerFacts): string[] =>
+  routesOf(config).flatMap((route) => (hasOutsideTls(route) && !isPassthrough(route) ? `route ${routeName(route)}` : []));

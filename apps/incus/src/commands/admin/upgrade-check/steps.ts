@@ -7,7 +7,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import type { REMOVED_SETTINGS } from '@incus/api/values/removed-keys.js';
 import { endlessTokens, openSso, refusedCertificates, restrictedClients, rootRoles } from './access-steps.js';
-import { routesBelowLocks, routesWithVisitorLists, weakRoutePasswords } from './route-steps.js';
+import { routesBelowLocks, routesWithOutsideTls, routesWithVisitorLists, weakRoutePasswords } from './route-steps.js';
 import { PREVIOUS, type ServerFacts } from './server-facts.js';
 import { containersWithSubvolumes, unlimitedContainers } from './size-steps.js';
 
@@ -141,6 +141,13 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     action: 'Replace shorter ones in Compose files and scripts.',
     find: weakRoutePasswords,
   },
+  {
+    title: 'The target of a route is verified',
+    action: 'Run "incus route list" after the upgrade, and give --backend-ca to each route that fails.',
+    find: routesWithOutsideTls,
+  },
+  { title: 'The CA of routes vouches only for private names', action: 'Give your clients the new output of "incus route ca".' },
+  { title: 'A port that leaves a Compose file is closed', action: 'Apply each file with ports in x-incus.protection once as it is.' },
   {
     title: 'Forwarded requests are not private',
     action: 'If a tunnel or a proxy is in front of these routes, add it to ingress.trusted_proxies.',
