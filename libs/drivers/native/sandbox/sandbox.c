@@ -287,6 +287,20 @@ static void confine_user(void)
 		fail("sandbox: stay with the parent");
 }
 
+/* User 0 needs no capability to signal the other processes of root. Landlock prevents that from Linux 6.12 on; older kernels refuse the rule. */
+static void confine_signals(void)
+{
+	/* struct landlock_ruleset_attr with LANDLOCK_SCOPE_SIGNAL, which the headers of older systems lack. */
+	const struct { uint64_t files, network, scopes; } rules = { .scopes = 1 << 1 };
+	int ruleset = (int)syscall(SYS_landlock_create_ruleset, &rules, sizeof(rules), 0);
+
+	if (ruleset < 0)
+		return;
+	if (syscall(SYS_landlock_restrict_self, ruleset, 0) < 0)
+		fail("sandbox: confine signals");
+	close(ruleset);
+}
+
 /* tar's status 1 is only a warning. */
 static void exit_as_failed(void)
 {
@@ -301,6 +315,7 @@ int command_sandbox(int argc, char **argv)
 	at = parse(argc, argv);
 	confine_files();
 	confine_user();
+	confine_signals();
 	if (filter_calls((struct allowed_calls){ .network = sandbox.has_network,
 						 .unix_sockets = sandbox.has_unix_sockets,
 						 .special_files = sandbox.uid == 0,

@@ -1,12 +1,14 @@
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
+import { release, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, expect, test } from '@jest/globals';
-import { describeIf } from '../../../../../test/fixtures/skip.js';
+import { describeIf, testIf } from '../../../../../test/fixtures/skip.js';
 import { type Confinement, WRITES_TREES } from './confinement.js';
 import { run, sandbox } from './process.js';
+
+const SCOPES_SIGNALS = release().localeCompare('6.12', 'en', { numeric: true }) >= 0;
 
 const base = mkdtempSync(join(tmpdir(), 'sandbox-'));
 const at = (name: string): string => join(base, name);
@@ -56,6 +58,10 @@ describeIf(process.getuid?.() === 0 && sandbox.sidecar !== '', 'needs root and t
     });
     expect(await statusOf({ user: 'root' })).toMatchObject({ ...filtered, CapPrm: none, CapBnd: none });
     expect(await statusOf({ user: 'root', capabilities: ['chown', 'fowner'] })).toMatchObject({ CapEff: '0000000000000009' });
+  });
+
+  testIf(SCOPES_SIGNALS, 'needs Linux 6.12')('signals only its own processes, also as root', async () => {
+    await expectOnly({ user: 'root' }, ['kill -0 $$'], [`kill -0 ${process.pid}`]);
   });
 
   test('reaches only the files of its confinement', async () => {
