@@ -82,6 +82,7 @@ import { NetworksReconciler } from '../networks/reconcile/networks.reconciler.js
 import { operationWebsocketRoute } from '../core/operations/operations.upgrade.js';
 import { OperationHistory } from '../core/operations/history/operation-history.service.js';
 import { OperationsService } from '../core/operations/operations.service.js';
+import { RevokedOperations } from '../core/operations/revoked-operations.js';
 import { ReplicasReconciler } from '../protection/replication/holding/replicas.reconciler.js';
 import { ReplicaReception } from '../protection/replication/receiving/replica-reception.js';
 import { ReplicationScheduler } from '../protection/replication/sending/replication-scheduler.js';
@@ -389,6 +390,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(SilentPools),
     nest.get(StalledPoolHealing),
     nest.get(OperationHistory),
+    nest.get(RevokedOperations),
     nest.get(Notifier),
     clusterShutdown,
     { start: () => nest.get(InterruptedUpdates).startAgain(lifecycle.stopping) },

@@ -1,6 +1,8 @@
-import { writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { WebSocket } from 'ws';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { Certificate } from '@incus/api/access/certificate.js';
 import type { HealthReport } from '@incus/api/cluster/health.js';
 import type { Server } from '@incus/api/server/server.js';
@@ -164,4 +166,19 @@ test('a new revocation list takes effect without a restart, and an expired one l
   expect(await errorWith(await authority.revoke([]))).toBe('');
   expect(await errorWith(await authority.revoke([serialNumber]))).toBe('not authorized: the certificate has been revoked');
   expect(await errorWith('damaged')).toBe('not authorized: the certificate has been revoked');
+});
+
+test('the connections of a refused certificate end while the revocation list cannot be read', async () => {
+  const list = join(slice.dir, 'ca.crl');
+  writeFileSync(list, await authority.revoke([]));
+  await slice.trust.reviews.now();
+  const { client } = await authority.issue('connected');
+  await add(client, {});
+  const events = new WebSocket(`${slice.websocketUrl}/1.0/events?type=lifecycle`, { agent: client.agent });
+  await once(events, 'open');
+  rmSync(list);
+  mkdirSync(list);
+  const problem = jest.spyOn(slice.trust, 'problemOf').mockReturnValue('certificate has expired');
+  await Promise.all([once(events, 'close'), slice.trust.reviews.now()]).finally(() => problem.mockRestore());
+  rmSync(list, { recursive: true });
 });

@@ -6,7 +6,7 @@ import { serverConfigNow, globalConfigNow } from '@incus/db/repositories/server/
 import type { Store } from '@incus/db/store/store.js';
 import { userNames } from '@incus/drivers/host/sockets/user-names.js';
 import type { Caller } from './caller.js';
-import { CLIENT_CLASSES, type ClientClass, type Route, type Routes, routesOf } from './route-settings.js';
+import { CLIENT_CLASSES, type ClientClass, type Route, type Routes, routesOf } from '@incus/api/server/route-settings.js';
 import { TlsConnections } from './tls-connections.js';
 
 /** What a known certificate is. Undefined: it is not in the trust store. */

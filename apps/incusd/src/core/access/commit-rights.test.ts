@@ -6,6 +6,7 @@ import { getInstance } from '@incus/db/repositories/instances/instances.reposito
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { RoleHolder } from '../../../../../test/fixtures/role-holder.js';
 import { until } from '../../../../../test/fixtures/until.js';
+import { RevokedOperations } from '../operations/revoked-operations.js';
 import { InstanceRuntime } from '../../instances/core/instance-runtime.js';
 
 const EMPTY = { source: { type: 'none' }, devices: { root: { type: 'disk', path: '/', pool: 'pool' } } };
@@ -59,6 +60,32 @@ test('an operation that has not committed fails when its token is deleted, also 
     await slice.ok('POST', '/1.0/x-auth/tokens', { name: 'deleted', groups: ['deleted'] });
   };
   expect(await snapshotDuring('a', await operator('deleted'), replace)).toEqual([expect.stringContaining(REVOKED), false]);
+});
+
+test('an operation that has not committed fails when its token has expired', async () => {
+  const expire = () =>
+    slice.store.transaction(async (tx) => tx.run("UPDATE auth_tokens SET expires_at = '2001-01-01T00:00:00Z' WHERE name = 'expired'"));
+  expect(await snapshotDuring('x', await operator('expired'), expire)).toEqual([expect.stringContaining(REVOKED), false]);
+});
+
+test('an operation that has not committed fails when a new scriptlet denies it', async () => {
+  const set = (source: string) => slice.ok('PATCH', '/1.0', { config: { 'authorization.scriptlet': source } });
+  const answering = (answer: string): string => `def authorize(details, object, entitlement):\n  return ${answer}\n`;
+  await set(answering('True'));
+  const outcome = await snapshotDuring('y', await operator('scripted'), () => set(answering('False'))).finally(() => set(''));
+  expect(outcome).toEqual([expect.stringContaining(REDUCED), false]);
+});
+
+test('a migration that waits for its peer is cancelled when its caller loses the project, and that of a different caller is not', async () => {
+  await slice.outcome(await slice.ask('POST', '/1.0/instances?project=web', { name: 'z', ...EMPTY }));
+  const [leaving, staying] = [await tenant('leaving'), await tenant('staying')];
+  const offer = async ({ ask }: { ask: Ask }) => (await ask('POST', '/1.0/instances/z?project=web', { migration: true })).operation;
+  const [revoked, kept] = [await offer(leaving), await offer(staying)];
+  await slice.ok('PATCH', leaving.path, { projects: ['other'] });
+  await slice.get(RevokedOperations).reviews.now();
+  const statusOf = async (url: string): Promise<string> => (await slice.ok<{ status: string }>('GET', url)).status;
+  expect([await statusOf(revoked), await statusOf(kept)]).toEqual([expect.stringMatching(/^Cancel/), 'Running']);
+  await slice.ok('DELETE', kept);
 });
 
 test('an operation that has not committed fails when its role is lowered', async () => {

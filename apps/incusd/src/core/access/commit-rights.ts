@@ -37,6 +37,7 @@ class AdmittedRequest {
     private readonly asked: Asked,
     private readonly trust: TrustStore,
     readonly limits: { readonly before: Limits; readonly now: () => Limits | undefined },
+    private readonly newScriptlet: () => Caller['scriptlet'],
   ) {}
 
   require(view: View, write: Write | undefined): void {
@@ -52,6 +53,16 @@ class AdmittedRequest {
     if (write?.action.endsWith('-created') === true) this.created.add(object);
   }
 
+  /** Whether the request would be refused now. */
+  isRefused(view: View): boolean {
+    try {
+      this.require(view, undefined);
+      return false;
+    } catch (error) {
+      return error instanceof Fault && error.kind === 'forbidden';
+    }
+  }
+
   /** @returns Undefined if the caller has lost nothing. */
   private reducedCaller(view: View): Caller | undefined {
     const { identity, requestor } = this.caller;
@@ -61,9 +72,10 @@ class AdmittedRequest {
     const now = this.limits.now();
     if (now === undefined) throw new Fault('forbidden', 'Your access was revoked during the request');
     const [former, present] = [before.roles?.authorizer, now.roles?.authorizer];
-    const hasLostRoles = former === undefined || present === undefined ? former !== present : losesRoles(former, present);
-    if (!hasLostRoles && !losesRights({ projects: before.projects }, { projects: now.projects })) return undefined;
-    return { ...this.caller, identity: { ...identity, ...now } as Caller['identity'] };
+    const hasLostRoles = former !== present && (former === undefined || present === undefined || losesRoles(former, present));
+    const scriptlet = this.newScriptlet();
+    if (!hasLostRoles && !scriptlet && !losesRights({ projects: before.projects }, { projects: now.projects })) return undefined;
+    return { ...this.caller, identity: { ...identity, ...now } as Caller['identity'], scriptlet: scriptlet ?? this.caller.scriptlet };
   }
 }
 
@@ -89,6 +101,9 @@ export function presentIdentity({ identity, requestor }: Caller): Caller['identi
   return { ...identity, ...now } as Caller['identity'];
 }
 
+/** Whether the caller has lost the right to its request since that arrived. */
+export const hasLostRight = (view: View, { requestor }: Caller): boolean => admitted.get(requestor)?.isRefused(view) === true;
+
 /** Call it for each request that `authorize` has let pass. @param behind The caller for whom the daemon has sent it. */
 export function checkAgainAtCommit(caller: Caller, asked: Asked, request: IncomingMessage, trust: TrustStore, behind?: Caller): void {
   const { method, path } = asked;
@@ -98,7 +113,8 @@ export function checkAgainAtCommit(caller: Caller, asked: Asked, request: Incomi
   if (now === undefined) return;
   // A forwarded request has the rights that its first member found, which may be gone by now.
   const before = caller.identity.kind === 'member' ? limitsOf(caller) : now();
-  if (before !== undefined) admitted.set(caller.requestor, new AdmittedRequest(caller, asked, trust, { before, now }));
+  if (before === undefined) return;
+  admitted.set(caller.requestor, new AdmittedRequest(caller, asked, trust, { before, now }, trust.scriptlet.follower(caller)));
 }
 
 const preconditions = new WeakMap<EventLifecycleRequestor, () => void>();

@@ -17,7 +17,7 @@ import type { Limits, RolesOfGroups } from './caller.js';
 import { UNLIMITED } from './engines.js';
 import type { ObjectType, Role } from './entitlements.js';
 import { type GrantedRole, GrantedRoles, losesRoles } from './granted-roles.js';
-import { routeOf } from './route-settings.js';
+import { routeOf } from '@incus/api/server/route-settings.js';
 import { TlsConnections } from './tls-connections.js';
 
 /** Somebody who may be in groups. */
@@ -35,6 +35,7 @@ interface Known {
   readonly groups: ReadonlyMap<string, AuthGroupRecord>;
   readonly tokens: ReadonlyMap<string, AuthTokenRecord>;
   readonly tokenIds: ReadonlyMap<string, number>;
+  readonly tokenEndsMs: ReadonlyMap<number, number>;
   /** A colleague's certificate is in the groups of that user. */
   readonly owners: ReadonlyMap<string, string>;
 }
@@ -51,7 +52,10 @@ export class GroupRights {
   private readonly admitted = new Map<string, { readonly subject: Subject; readonly roles: RolesOfGroups | undefined }>();
   private readonly subjects = new WeakMap<IncomingMessage, Subject>();
 
-  constructor(private readonly store: Store) {
+  constructor(
+    private readonly store: Store,
+    private readonly nowMs: () => number,
+  ) {
     store.watch(
       ({ changes }) => {
         if (changes.some(({ table }) => table === 'config' || AUTH_GROUP_TABLES.has(table))) this.follow();
@@ -91,8 +95,13 @@ export class GroupRights {
       // This member may learn of a new token after the request that was forwarded for it.
       admittedId ??= tokenId();
       const roles = this.rolesNow(subject);
-      return roles === 'none' || tokenId() !== admittedId ? undefined : { roles };
+      return roles === 'none' || tokenId() !== admittedId || this.hasExpired(admittedId) ? undefined : { roles };
     };
+  }
+
+  private hasExpired(tokenId: number | undefined): boolean {
+    const endMs = tokenId === undefined ? undefined : this.current().tokenEndsMs.get(tokenId);
+    return endMs !== undefined && endMs <= this.nowMs();
   }
 
   ofCertificate(fingerprint: string): RolesOfGroups | undefined {
@@ -154,6 +163,7 @@ export class GroupRights {
         tokens,
         owners: certificateOwners(view),
         tokenIds: new Map([...tokens.values()].map(({ name, id }) => [name, id])),
+        tokenEndsMs: new Map([...tokens.values()].flatMap(({ id, expiresAt }) => (expiresAt ? [[id, Date.parse(expiresAt)]] : []))),
       };
     });
     return this.known;

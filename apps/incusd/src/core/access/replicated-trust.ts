@@ -75,7 +75,7 @@ export class ReplicatedTrust implements TrustStore {
       (err) => log.error({ err }, 'could not read ca.crl; the former revocation list stays in effect'),
     );
     if (authority !== undefined) this.reviews.every(aligned(REVIEW_MS));
-    this.groups = new GroupRights(store);
+    this.groups = new GroupRights(store, nowMs);
     this.openFga = new OpenFgaRights(store);
     this.scriptlet = new ScriptletRights(store, log);
     this.routes = new ClientRoutes(store, (fingerprint) => this.rights.get(fingerprint));
@@ -108,7 +108,10 @@ export class ReplicatedTrust implements TrustStore {
   }
 
   private async review(): Promise<void> {
-    await this.verdicts.followRevocations();
+    await this.verdicts.followRevocations().finally(() => this.dropRefused());
+  }
+
+  private dropRefused(): void {
     const clients = this.connections.holders().filter((fingerprint) => !isOfServer(this.rights.get(fingerprint)));
     for (const fingerprint of clients) if (this.problemOf(fingerprint) !== undefined) this.connections.drop(fingerprint);
     if (clients.length === 0 && this.authority === undefined) this.reviews.cancel();
@@ -127,8 +130,8 @@ export class ReplicatedTrust implements TrustStore {
   limitsOf({ identity, requestor }: Caller, request: IncomingMessage): (() => Limits | undefined) | undefined {
     if (identity.kind === 'unix' || identity.kind === 'anonymous') return undefined;
     const { protocol, username: name } = requestor;
-    const ofOpenFga = identity.roles?.person === undefined ? undefined : { roles: identity.roles };
-    if (protocol !== 'tls') return ofOpenFga === undefined ? this.groups.follower(requestor, request, identity.roles) : undefined;
+    const ofOpenFga = identity.roles && this.openFga.follower(identity.roles);
+    if (protocol !== 'tls') return ofOpenFga ?? this.groups.follower(requestor, request, identity.roles);
     if (this.rights.get(name)?.isApplicant === true) return undefined;
     const isKnown = this.rights.has(name);
     return () => {
@@ -136,7 +139,7 @@ export class ReplicatedTrust implements TrustStore {
       const rights = this.rights.get(name);
       if (rights === undefined) return !isKnown && this.trustsAuthority ? {} : undefined;
       const { projects } = rights;
-      return ofOpenFga ?? { projects, roles: projects === undefined ? undefined : this.groups.ofCertificate(name) };
+      return ofOpenFga?.() ?? { projects, roles: projects === undefined ? undefined : this.groups.ofCertificate(name) };
     };
   }
 

@@ -32,6 +32,8 @@ export class OperationsService {
   private lone: Operation | undefined;
   /** Called before the work of an operation starts, and when it has ended but no client knows yet. Must not throw. */
   onBeginOrEnd: (operation: Operation) => void = () => undefined;
+  /** Called when a client has begun an operation that is no token. */
+  onRequestedWork: () => void = () => undefined;
 
   constructor(
     @EventHubOf private readonly events: EventHub,
@@ -63,6 +65,7 @@ export class OperationsService {
     caller?.warnLaterBy?.(warningsOf(operation));
     this.operations.set(operation.id, operation);
     this.onBeginOrEnd(operation);
+    if (caller !== undefined && operation.isWork) this.onRequestedWork();
     this.onChange(operation);
     if (spec.announced !== undefined) this.events.lifecycle(spec.announced);
     operation.start();

@@ -6,7 +6,7 @@ import { until } from '../../../../../test/fixtures/until.js';
 import type { Caller } from '../../core/access/caller.js';
 import { ClientRoutes } from '../../core/access/client-routes.js';
 import { INCUS_MODEL } from '../../core/access/openfga/openfga-model.js';
-import { routeOf, sendsOidcToOpenFga } from '../../core/access/route-settings.js';
+import { routeOf, sendsOidcToOpenFga } from '@incus/api/server/route-settings.js';
 
 const NOTHING = 'def authorize(details, object, entitlement):\n  return False\n';
 const openFga = new OpenFgaServer();

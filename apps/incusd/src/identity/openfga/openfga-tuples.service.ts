@@ -13,7 +13,7 @@ import { listProjects } from '@incus/db/repositories/projects/projects.repositor
 import { type ObjectType, projectObject, SERVER } from '../../core/access/entitlements.js';
 import { OpenFgaClient, type Tuple } from '../../core/access/openfga/openfga-client.js';
 import { isNameable, objectId } from '../../core/access/openfga/openfga-object.js';
-import { openFgaSettings } from '../../core/access/openfga/openfga-settings.js';
+import { openFgaSettings } from '@incus/api/server/openfga-settings.js';
 import { clock } from '../../core/clock.js';
 import { serviceClient } from '../../core/config/outgoing-calls.js';
 import { Log } from '../../core/log.js';

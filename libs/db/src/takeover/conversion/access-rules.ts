@@ -1,4 +1,6 @@
 import { AUTHORIZATION_KEY, serverConfigKey } from '@incus/api/server/server-config-keys.js';
+import { oidcFallsBackToGroups } from '@incus/api/server/route-settings.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { removalNote } from '@incus/api/values/removed-keys.js';
 import type { Connection } from '../../sqlite/connection.js';
@@ -79,9 +81,7 @@ function identityFindings(source: SourceDatabase, config: Config): Finding[] {
 
 /** On the source, every account of the issuer may have been an administrator. */
 function loginFindings(config: Config): Finding[] {
-  const hasOpenFga = config.has('openfga.api.url') || config.has('authorization.openfga.api.url');
-  const isRouted = config.has(OIDC_ROUTE) || (config.get('authorization.client.default') ?? 'allow') !== 'allow';
-  if (!config.has('oidc.issuer') || hasOpenFga || isRouted) return [];
+  if (!oidcFallsBackToGroups(new ServerConfigValues(Object.fromEntries(config)))) return [];
   const remedy = config.has(AUTHORIZATION_KEY) ? `Set ${OIDC_ROUTE}=scriptlet afterwards` : 'Create groups with "incus auth" afterwards';
   return [change('users of OpenID Connect', 'have no rights until they are in a group', remedy)];
 }

@@ -1,15 +1,13 @@
 /** The upgrade steps that close a way into the server. */
 import { X509Certificate } from 'node:crypto';
 import { wayToRoot } from '@incus/api/projects/ways-to-root.js';
+import { oidcFallsBackToGroups } from '@incus/api/server/route-settings.js';
+import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { judgeCertificate } from '@incus/client/certificate-verdict.js';
 import type { ServerFacts } from './server-facts.js';
 
-export function openSso({ config }: ServerFacts): string[] {
-  const route = config['authorization.client.oidc'] ?? config['authorization.client.default'];
-  const hasOpenFga = 'openfga.api.url' in config || ('authorization.openfga.api.url' in config && route === undefined);
-  const isOpen = !('authorization.client.oidc' in config) && (route ?? 'allow') === 'allow' && !hasOpenFga;
-  return isOpen && config['oidc.issuer'] ? [`the accounts of ${config['oidc.issuer']}`] : [];
-}
+export const openSso = ({ config }: ServerFacts): string[] =>
+  oidcFallsBackToGroups(new ServerConfigValues(config)) ? [`the accounts of ${config['oidc.issuer']}`] : [];
 
 export const refusedCertificates = ({ certificates }: ServerFacts): string[] =>
   certificates

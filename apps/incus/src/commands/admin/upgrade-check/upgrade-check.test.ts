@@ -97,7 +97,8 @@ test.each([
   [{ 'authorization.client.default': 'allow' }, true],
   [{ 'authorization.client.oidc': 'allow' }, false],
   [{ 'authorization.client.oidc': 'groups' }, false],
-  [{ 'authorization.openfga.api.url': 'https://fga.example' }, false],
+  [{ 'authorization.openfga.api.url': 'https://fga.example' }, true],
+  [{ 'openfga.api.url': 'https://fga.example', 'openfga.api.token': 'token', 'openfga.store.id': 'store' }, false],
 ])('with %j, the accounts of an issuer lose their access: %s', (keys, isNamed) => {
   const config = { 'oidc.issuer': 'https://login.example', ...keys };
   expect(objectsOf({ config })).toEqual(isNamed ? ['the accounts of https://login.example'] : []);

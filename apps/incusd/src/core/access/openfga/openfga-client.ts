@@ -4,7 +4,7 @@ import { Locks } from '@incus/base/locks.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { ServiceAnswer, ServiceClient } from '@incus/client/web/service-client.js';
 import { type AuthorizationModel, INCUS_MODEL, isComplete } from './openfga-model.js';
-import type { OpenFgaSettings } from './openfga-settings.js';
+import type { OpenFgaSettings } from '@incus/api/server/openfga-settings.js';
 
 /** Room for a list of some hundred thousand objects. */
 const BYTES_MAX = 64 * 1024 * 1024;

@@ -121,3 +121,14 @@ test('a connection lasts as long as the right on the single object that it used'
   await rights.check();
   expect(socket.destroyed).toBe(true);
 });
+
+test('work that outlasts its request and its connection follows the rights of its caller', async () => {
+  (await open('alice')).destroy();
+  const limits = rights.follower(rights.of('alice'));
+  const mayRun = (): boolean | undefined =>
+    limits?.().roles?.authorizer.allows('can_exec', { type: 'instance', project: 'web', name: 'c' });
+  expect(mayRun()).toBe(true);
+  openFga.tuples = [];
+  await rights.check();
+  expect(mayRun()).toBe(false);
+});

@@ -5,13 +5,13 @@ import { globalConfigNow } from '@incus/db/repositories/server/server-config.rep
 import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../../clock.js';
 import { serviceClient } from '../../config/outgoing-calls.js';
-import type { RolesOfGroups } from '../caller.js';
-import { sendsOidcToOpenFga } from '../route-settings.js';
+import type { Limits, RolesOfGroups } from '../caller.js';
+import { sendsOidcToOpenFga } from '@incus/api/server/route-settings.js';
 import { TlsConnections } from '../tls-connections.js';
 import { OpenFgaAuthorizer } from './openfga-authorizer.js';
 import { OpenFgaClient } from './openfga-client.js';
 import { type Question, questionsFor } from './openfga-questions.js';
-import { openFgaSettings } from './openfga-settings.js';
+import { openFgaSettings } from '@incus/api/server/openfga-settings.js';
 
 /** Requests are judged by answers that are at most so old. */
 const GOOD_FOR_MS = 10_000;
@@ -27,6 +27,9 @@ interface Known {
   readonly atMs: number;
 }
 
+const takesAway = (former: OpenFgaAuthorizer, present: OpenFgaAuthorizer): boolean =>
+  former !== present && former.granting.every((question) => present.knows(question)) && former.isLessIn(present);
+
 /** What OpenFGA allows people who log in, remembered for a moment. Certificates ask it only if they are routed to it. */
 export class OpenFgaRights {
   private key = '';
@@ -34,6 +37,8 @@ export class OpenFgaRights {
   private readonly known = new Map<string, Known>();
   private readonly asked = new Map<string, Promise<OpenFgaAuthorizer>>();
   private readonly connections = new TlsConnections();
+  /** People who have had a request or an operation under way since the last check. */
+  private readonly followed = new Set<string>();
   private timer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -99,6 +104,25 @@ export class OpenFgaRights {
     return { groups: [], authorizer: known.authorizer, person: username };
   }
 
+  /**
+   * As `TrustStore.limitsOf`. Asking keeps the person among those whose rights are read again.
+   * @returns Undefined for roles that are not from OpenFGA.
+   */
+  follower(admitted: RolesOfGroups): (() => Limits) | undefined {
+    const { person } = admitted;
+    if (person === undefined) return undefined;
+    let roles = admitted;
+    return () => {
+      this.followed.add(person);
+      const present = this.known.get(person)?.authorizer;
+      const former = roles.authorizer;
+      // A newer answer lacks what the request has asked besides, so it counts only if it takes something away.
+      if (present !== undefined && former instanceof OpenFgaAuthorizer && takesAway(former, present))
+        roles = { ...admitted, authorizer: present };
+      return { roles };
+    };
+  }
+
   /** Ends the connections of everybody who logged in. */
   dropLogins(): void {
     for (const username of this.known.keys()) this.connections.drop(username);
@@ -148,7 +172,7 @@ export class OpenFgaRights {
   async check(): Promise<void> {
     for (const [username, { atMs }] of this.known) {
       const ageMs = this.nowMs() - atMs;
-      if (!this.connections.has(username)) {
+      if (!this.followed.delete(username) && !this.connections.has(username)) {
         if (ageMs >= GOOD_FOR_MS) this.known.delete(username);
         continue;
       }

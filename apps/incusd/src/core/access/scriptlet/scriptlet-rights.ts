@@ -10,7 +10,7 @@ import type { Caller } from '../caller.js';
 import type { Claims, LoginDetails, ScriptletLimit } from '../engines.js';
 import { FORWARDED } from '../forwarded.js';
 import { peerCertificate } from '../peer-certificate.js';
-import type { Route } from '../route-settings.js';
+import type { Route } from '@incus/api/server/route-settings.js';
 import { TlsConnections } from '../tls-connections.js';
 import { AuthorizationScriptlet } from './authorization-scriptlet.js';
 import type { ScriptletRequest } from './request-details.js';
@@ -49,6 +49,12 @@ export class ScriptletRights {
     if (!isSubject) return undefined;
     if (caller.identity.kind !== 'member') this.connections.use(EVERYBODY, request, response);
     return this.scriptlet && this.of(caller, { certificate: certificateOf(caller, request), claims: claimsOf(caller, request) });
+  }
+
+  /** Follows the scriptlet for a request that one has allowed. @returns A function for its successor; undefined while there is none. */
+  follower(caller: Caller): () => ScriptletLimit | undefined {
+    const admitted = this.scriptlet;
+    return () => (caller.scriptlet === undefined || this.scriptlet === admitted ? undefined : this.of(caller, caller.scriptlet.login));
   }
 
   /** @returns Undefined when there is no scriptlet. */

@@ -1,4 +1,4 @@
-import type { ServerConfigValues } from '@incus/api/server/server-config.js';
+import type { ServerConfigValues } from './server-config.js';
 
 /** The OpenFGA store that says what people may do (`authorization.openfga.*`). */
 export interface OpenFgaSettings {

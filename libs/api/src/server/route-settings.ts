@@ -1,6 +1,6 @@
-import { quote } from '@incus/api/values/go-text.js';
-import type { ServerConfigValues } from '@incus/api/server/server-config.js';
-import { hasFormerOpenFgaKeys, openFgaSettings } from './openfga/openfga-settings.js';
+import { quote } from '../values/go-text.js';
+import type { ServerConfigValues } from './server-config.js';
+import { hasFormerOpenFgaKeys, openFgaSettings } from './openfga-settings.js';
 
 /** `other`: API tokens, and logins by link or passkey of `user/NAME` and of root. Other `admin/NAME` logins are `unix`. */
 export const CLIENT_CLASSES = ['unix', 'tls', 'tls-restricted', 'oidc', 'other'] as const;
@@ -56,4 +56,10 @@ export function sendsOidcToOpenFga(config: ServerConfigValues): boolean {
   const { route } = routeOf(config, 'oidc');
   if (route === 'deny' || openFgaSettings(config) === undefined) return false;
   return hasFormerOpenFgaKeys(config) || route === undefined || route === 'openfga';
+}
+
+/** For upgrades and takeovers: whether the accounts of an issuer, which Incus takes for administrators, have only the roles of groups here. */
+export function oidcFallsBackToGroups(config: ServerConfigValues): boolean {
+  if (config.text('oidc.issuer') === '' || config.text('authorization.client.oidc') !== '') return false;
+  return routeOf(config, 'oidc').route === 'groups' && !sendsOidcToOpenFga(config);
 }
