@@ -41,7 +41,7 @@ const QUERY = {
   'console?type': [text, '`log` (the default), or `vga` for a screenshot.'],
   'events?type': [text, 'Event types, separated by commas: `logging`, `operation`, `lifecycle`, `network-acl`.'],
   'x-departs': [flag, 'Between members: the target of this migration takes the volume, and the source then removes its files.'],
-  'x-allow-root': [flag, 'Also grant a role whose holder can become root of the servers.'],
+  'x-allow-root': [flag, 'Also make a change that lets the holder of a role become root of the servers.'],
   'x-force': [flag, 'Kills the instance first, if it runs.'],
   'x-successor': [text, 'A member that gets its cluster groups, and its place in `replication.members`.'],
   'x-once': [flag, 'Only one member of a cluster serves the series of projects.'],

@@ -41,6 +41,7 @@ Run it again to change the quotas or grants. Keys that you leave out stay.`,
     storage: textFlag('Storage pool of its default profile (default: as in the project "default")'),
     network: textFlag('Network of its default profile (default: as in the project "default")'),
     config: listFlag('Further key=value of the project; an empty value unsets the key', 'c'),
+    'existing-user': boolFlag('The colleague is the person who has other roles under that name'),
     'dry-run': boolFlag('Print the plan, and change nothing'),
   },
   async run({ cli, args, flags, given }) {
@@ -52,7 +53,14 @@ Run it again to change the quotas or grants. Keys that you leave out stay.`,
       ...(given.has('domain') && { 'restricted.ingress.domains': (flags.domain ?? []).join(',') }),
       ...(given.has('repository') && { 'restricted.backups.repositories': flags.repository }),
     };
-    const body: SharesPost = { project, name: args[1]!, config, pool: flags.storage, network: flags.network };
+    const body: SharesPost = {
+      project,
+      name: args[1]!,
+      config,
+      pool: flags.storage,
+      network: flags.network,
+      existing_user: flags['existing-user'],
+    };
     const plan = (await client.post<SharePlan>(`${URL}/x-plan`, body)).envelope.metadata;
     if (flags['dry-run'] || !cli.quiet) printPlan(plan);
     if (flags['dry-run']) return;

@@ -28,6 +28,7 @@ const KIND: ObjectKind = {
   words: 1,
   shape: 'Project',
   putShape: 'ProjectPut',
+  confinesRoles: true,
   url: ([name]) => path`/1.0/projects/${name!}`,
 };
 

@@ -1,5 +1,6 @@
 import { Controller, Delete, Get, Inject, Patch, Post, Put } from '@nestjs/common';
 import type { FastifyRequest } from 'fastify';
+import { ALLOW_ROOT } from '@incus/api/access/auth-group.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { Project, ProjectPost, ProjectPut, ProjectsPost } from '@incus/api/projects/project.js';
 import { ProjectPostSchema, ProjectPutPatchSchema, ProjectPutSchema, ProjectsPostSchema } from '@incus/api/projects/project.schema.js';
@@ -46,9 +47,10 @@ export class ProjectsController {
     @CallerOf caller: Caller,
     @HttpRequest request: FastifyRequest,
     @PathName('name') name: string,
+    @QueryOf query: URLSearchParams,
     @Json(ProjectPutSchema) put: ProjectPut,
   ): Promise<Reply> {
-    await this.update(caller, name, (current) => {
+    await this.update(caller, name, isTrue(query.get(ALLOW_ROOT)), (current) => {
       checkIfMatch(request, projectEtag(current));
       return put;
     });
@@ -60,9 +62,10 @@ export class ProjectsController {
     @CallerOf caller: Caller,
     @HttpRequest request: FastifyRequest,
     @PathName('name') name: string,
+    @QueryOf query: URLSearchParams,
     @Json(ProjectPutPatchSchema) patch: Partial<ProjectPut>,
   ): Promise<Reply> {
-    await this.update(caller, name, (current: Project) => {
+    await this.update(caller, name, isTrue(query.get(ALLOW_ROOT)), (current: Project) => {
       checkIfMatch(request, projectEtag(current));
       return mergePatch<ProjectPut>({ config: current.config, description: current.description }, patch);
     });
@@ -92,14 +95,15 @@ export class ProjectsController {
   }
 
   /** A changed egress list is in effect when this returns. */
-  private update(caller: Caller, name: string, change: (current: Project) => ProjectPut): Promise<void> {
+  private update(caller: Caller, name: string, allowsRoot: boolean, change: (current: Project) => ProjectPut): Promise<void> {
     return this.acls.enforcing(caller, async () => {
       let hasNewList = false;
-      await this.projects.update(caller, name, (current) => {
+      const noting = (current: Project): ProjectPut => {
         const put = change(current);
         hasNewList = put.config[EGRESS_KEY] !== current.config[EGRESS_KEY];
         return put;
-      });
+      };
+      await this.projects.update(caller, name, noting, allowsRoot);
       return hasNewList;
     });
   }

@@ -46,7 +46,7 @@ import { inTurns } from '../core/sliced-read.js';
 import { instanceUrls, OWNERS_SLICE } from '../core/instance-urls.js';
 import { warnOfEmptyEgress, warnOfRemovedEgress } from '../instances/core/lifted-egress.js';
 import { Colleagues } from './colleagues.port.js';
-import { openedProjectWarning } from './ways-to-root.js';
+import { refuseOpenedProject } from './ways-to-root.js';
 
 /** Every project with profiles of its own has one of this name, which goes with it. */
 const DEFAULT_PROFILE = 'default';
@@ -118,8 +118,11 @@ export class ProjectsService {
     });
   }
 
-  /** @param change Computes the new content from the current one, which has no `used_by`. It may refuse (ETag). */
-  async update(caller: Caller, name: string, change: (current: Project) => ProjectPut): Promise<void> {
+  /**
+   * @param change Computes the new content from the current one, which has no `used_by`. It may refuse (ETag).
+   * @param allowsRoot The caller knows that the change may make roles in the project as good as root.
+   */
+  async update(caller: Caller, name: string, change: (current: Project) => ProjectPut, allowsRoot = false): Promise<void> {
     const current = await this.get(name, false);
     this.peers.gate.requireSettings(current.config, change(current).config);
     await this.store.transaction(async (tx) => {
@@ -128,6 +131,7 @@ export class ProjectsService {
       requireShortLists([put.config], [project.config]);
       checkFeatureChange({ isDefault: name === DEFAULT_PROJECT, inUse: !isEmpty(tx, project) }, project.config, put.config);
       validateChanges(put.config, project.config, (config) => checkProjectConfig(config, storagePoolNames(tx)));
+      if (!allowsRoot) refuseOpenedProject(tx, name, project.config, put.config);
       await updateProject(tx, project.id, put);
       await followFeatures(tx, project, put);
       if (put.config[EGRESS_KEY] && !project.config[EGRESS_KEY]) requireCeilingEnforceable(tx, project.id);
@@ -136,8 +140,6 @@ export class ProjectsService {
       tx.emit(projectEvent(caller, 'project-updated', name));
     });
     warnOfRemovedEgress(caller, `Project ${quote(name)}`, current.config, change(current).config);
-    const opened = this.store.readNow((view) => openedProjectWarning(view, name, current.config, change(current).config));
-    if (opened !== undefined) caller.warn?.(opened);
   }
 
   rename(caller: Caller, name: string, newName: string): Operation {

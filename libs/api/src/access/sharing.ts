@@ -14,6 +14,8 @@ export interface SharesPost {
   /** For the default profile. Empty: as in the default profile of the project `default`. */
   pool: string;
   network: string;
+  /** The colleague is the person who has other roles as `user/NAME` already. */
+  existing_user?: boolean;
 }
 
 export interface SharePlan {

@@ -34,6 +34,8 @@ export interface ObjectKind {
   readonly normalise?: (body: object) => void;
   /** Verbs that take `--target`. */
   readonly targets?: readonly Verb[];
+  /** A change can make the roles in it as good as root, so the commands have `--allow-root`. */
+  readonly confinesRoles?: boolean;
 }
 
 export type Verb = 'get' | 'set' | 'unset' | 'show' | 'edit' | 'delete';

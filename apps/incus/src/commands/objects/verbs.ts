@@ -1,3 +1,4 @@
+import { ALLOW_ROOT } from '@incus/api/access/auth-group.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import type { Cli } from '../../cli/cli.js';
@@ -19,6 +20,9 @@ const memberFlag = textFlag('Cluster member name');
 const targetOf = (kind: ObjectKind, verb: Verb): { target?: typeof memberFlag } =>
   kind.targets?.includes(verb) ? { target: memberFlag } : {};
 const memberOf = (flags: object): string => ('target' in flags && typeof flags.target === 'string' ? flags.target : '');
+const rootFlag = boolFlag('Also make a change that lets the holders of roles become root of the servers');
+const rootChoiceOf = (kind: ObjectKind): { 'allow-root'?: typeof rootFlag } => (kind.confinesRoles ? { 'allow-root': rootFlag } : {});
+const queryOf = (flags: object): Record<string, string> => ('allow-root' in flags && flags['allow-root'] ? { [ALLOW_ROOT]: 'true' } : {});
 const propertyFlag = (kind: ObjectKind, verb: string): ReturnType<typeof boolFlag> =>
   boolFlag(`${verb} the key as a ${kind.propertyNoun ?? helpNounOf(kind)} property`, 'p');
 
@@ -89,6 +93,7 @@ interface Change {
   readonly property: boolean;
   readonly unset: boolean;
   readonly member: string;
+  readonly query: Record<string, string>;
 }
 
 async function change(kind: ObjectKind, cli: Cli, wanted: Change, options: ChangeOptions): Promise<void> {
@@ -100,7 +105,7 @@ async function change(kind: ObjectKind, cli: Cli, wanted: Change, options: Chang
   if (wanted.property) applyProperties(body, kind.putShape, keys, wanted.unset);
   else body.config = { ...body.config, ...keys };
   kind.normalise?.(body);
-  await client.put(url, body, { etag });
+  await client.put(url, body, { etag, query: wanted.query });
 }
 
 export function setVerb(kind: ObjectKind, path: string, options: ChangeOptions & { readonly short?: string } = {}): Command {
@@ -114,9 +119,9 @@ export function setVerb(kind: ObjectKind, path: string, options: ChangeOptions &
 A single key can also be set in the older form:
     incus ${path} set ${kind.usage} <key> <value>`,
     arity: [kind.words + 1, -1],
-    flags: { property: propertyFlag(kind, 'Set'), ...targetOf(kind, 'set') },
+    flags: { property: propertyFlag(kind, 'Set'), ...targetOf(kind, 'set'), ...rootChoiceOf(kind) },
     run: ({ cli, args, flags }) => {
-      const wanted = { args, property: flags.property, unset: false, member: memberOf(flags) };
+      const wanted = { args, property: flags.property, unset: false, member: memberOf(flags), query: queryOf(flags) };
       return change(kind, cli, wanted, options);
     },
   });
@@ -129,9 +134,9 @@ export function unsetVerb(kind: ObjectKind, options: ChangeOptions = {}): Comman
     usage: `${kind.usage} <key>...`,
     short: `Unset ${helpNounOf(kind)} configuration keys`,
     arity: [kind.words + 1, -1],
-    flags: { property: propertyFlag(kind, 'Unset'), ...targetOf(kind, 'unset') },
+    flags: { property: propertyFlag(kind, 'Unset'), ...targetOf(kind, 'unset'), ...rootChoiceOf(kind) },
     run: ({ cli, args, flags }) => {
-      const wanted = { args, property: flags.property, unset: true, member: memberOf(flags) };
+      const wanted = { args, property: flags.property, unset: true, member: memberOf(flags), query: queryOf(flags) };
       return change(kind, cli, wanted, options);
     },
   });
@@ -179,7 +184,7 @@ export function editVerb(kind: ObjectKind, options: EditOptions): Command {
     short: options.short ?? `Edit ${helpNounOf(kind)} configurations as YAML`,
     ...(options.example === undefined ? {} : { example: options.example }),
     arity: [kind.words, kind.words],
-    flags: { ...targetOf(kind, 'edit') },
+    flags: { ...targetOf(kind, 'edit'), ...rootChoiceOf(kind) },
     async run({ cli, args, flags }) {
       const { client, url, names } = await locate(kind, cli, args, memberOf(flags));
       await editObject<Configured>({
@@ -193,7 +198,7 @@ export function editVerb(kind: ObjectKind, options: EditOptions): Command {
         save: async (body, etag) => {
           kind.normalise?.(body);
           await options.checkEdit?.(client, names.at(-1)!, body);
-          await client.put(url, body, { etag });
+          await client.put(url, body, { etag, query: queryOf(flags) });
         },
       });
     },

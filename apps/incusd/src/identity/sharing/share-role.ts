@@ -1,8 +1,10 @@
 /** A colleague gets a group of the same name, which is operator of each shared project. Administrators may rename or change it later. */
 import { conflict, invalid } from '@incus/base/fault.js';
+import { because } from '@incus/base/refusal.js';
 import type { AuthRole } from '@incus/api/access/auth-group.js';
 import type { SharesPost } from '@incus/api/access/sharing.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { findColleague } from '@incus/db/repositories/access/auth-colleagues.repository.js';
 import { type AuthGroupRecord, listAuthGroups } from '@incus/db/repositories/access/auth-groups.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { isOperatorOf, operates } from '../../projects/project-operators.js';
@@ -32,7 +34,7 @@ export const grantingGroups = (view: View, { project, name }: Sharing): AuthGrou
 export const isGranted = (view: View, sharing: Sharing): boolean => grantingGroups(view, sharing).length > 0;
 
 /** @returns Notes for the plan. @throws Fault `conflict`, `invalid` */
-export function checkPerson(view: View, { project, name }: Sharing): string[] {
+export function checkPerson(view: View, { project, name, existing_user: isSamePerson }: SharesPost): string[] {
   const needsGroup = !isGranted(view, { project, name }) && ownGroupOf(view, name) === undefined;
   if (needsGroup && listAuthGroups(view).some((group) => group.name === name))
     throw conflict(`Group ${quote(name)} exists, and is not for user/${name} alone. Choose a different name`);
@@ -41,5 +43,13 @@ export function checkPerson(view: View, { project, name }: Sharing): string[] {
   const isAdministrator = others.some(({ role, type }) => role === 'admin' && type === 'server');
   const danger = isAdministrator ? 'The role admin on the server is as good as root' : wayToRootOf(view, others);
   if (danger !== undefined) throw invalid(`user/${name} has more rights than a colleague may have, so choose a different name. ${danger}`);
-  return others.length === 0 ? [] : [`user/${name} keeps the other roles of ${groups.map((group) => quote(group.name)).join(', ')}`];
+  if (others.length === 0) return [];
+  const names = groups.map((group) => quote(group.name)).join(', ');
+  if (isSamePerson !== true && findColleague(view, name) === undefined)
+    throw conflict(
+      `user/${name} exists, and the invitation would hand over the roles of ${names}. ` +
+        'Choose a different name, or add --existing-user if it is the same person',
+      because('choice-required', 'name', { label: 'Share with the existing user', flag: '--existing-user' }),
+    );
+  return [`user/${name} keeps the other roles of ${names}`];
 }

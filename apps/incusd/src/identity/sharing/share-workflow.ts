@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Inject, Injectable } from '@nestjs/common';
-import type { AuthGroup } from '@incus/api/access/auth-group.js';
+import { ALLOW_ROOT, type AuthGroup } from '@incus/api/access/auth-group.js';
 import type { SharesPost } from '@incus/api/access/sharing.js';
 import { hasStatus } from '@incus/client/api-error.js';
 import { addColleague } from '@incus/db/repositories/access/auth-colleagues.repository.js';
@@ -82,7 +82,7 @@ export class ShareWorkflow {
     if (keys === null || config === undefined) return undefined;
     if (Object.entries(keys.after).some(([key, value]) => (config[key] ?? '') !== value)) return undefined;
     if (keys.before === null) await context.finalSteps.send('DELETE', projectUrl(project));
-    else await context.finalSteps.take({ type: 'edit', url: projectUrl(project), config: keys.before, fields: {} });
+    else await context.finalSteps.take({ type: 'edit', url: `${projectUrl(project)}?${ALLOW_ROOT}=true`, config: keys.before, fields: {} });
     return 'The changes were undone';
   }
 
@@ -104,7 +104,7 @@ export class ShareWorkflow {
     const { client, caller } = workflow.context;
     caller.signal.throwIfAborted();
     // The project may have got a privileged container between the plan and its restriction.
-    await this.store.read((view) => planShare(view, { project, name, config: {}, pool: '', network: '' }));
+    await this.store.read((view) => planShare(view, { project, name, config: {}, pool: '', network: '', existing_user: true }));
     if (addsRole && this.store.readNow((view) => ownGroupOf(view, name)) === undefined) {
       await client.post(GROUPS, { name, description: `Roles of user/${name}`, members: [`user/${name}`], roles: [sharedRole(project)] });
     } else if (addsRole) {

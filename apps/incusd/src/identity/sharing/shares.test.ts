@@ -140,12 +140,20 @@ test('a colleague can be allowed to publish ports, and then reaches no socket of
     expect((await add({ ...port, 'connect.nic': 'false', ...other })).error).toContain('Only proxy devices from a port of the host');
 });
 
-test('an administrator who opens a way to root in a shared project is warned', async () => {
+test('a change that opens a way to root for the roles in a project needs a flag', async () => {
   await share('open', 'hal');
-  const warningOf = async (config: object): Promise<string> =>
-    decodeURIComponent(String((await slice.ask('PATCH', '/1.0/projects/open', { config })).headers['x-incus-warning'] ?? ''));
-  expect(await warningOf({ 'restricted.containers.nesting': 'allow' })).toBe('');
-  expect(await warningOf({ 'restricted.containers.privilege': 'allow' })).toMatch(/can now become root.*"hal"/);
+  const errorOf = async (config: object, query = ''): Promise<string> =>
+    (await slice.ask('PATCH', `/1.0/projects/open${query}`, { config: { ...(await configOf('open')), ...config } })).error;
+  expect(await errorOf({ 'restricted.containers.nesting': 'allow' })).toBe('');
+  for (const config of [{ 'restricted.containers.privilege': 'allow' }, { restricted: 'false' }])
+    expect(await errorOf(config)).toMatch(/become root.*"hal".*--allow-root/);
+  expect(await errorOf({ restricted: 'false' }, '?x-allow-root=true')).toBe('');
+});
+
+test('the name of a user with other roles needs a flag, because the invitation hands those over', async () => {
+  await slice.ok('POST', '/1.0/x-auth/groups', { name: 'auditors', members: ['user/lou'], roles: [{ role: 'viewer', type: 'server' }] });
+  expect((await plan({ project: 'new', name: 'lou' })).error).toMatch(/"auditors".*--existing-user/);
+  expect((await plan({ project: 'new', name: 'lou', existing_user: true })).error).toBe('');
 });
 
 test("only a colleague's login is renewed by its use, unless it has an expiry of its own", async () => {
@@ -213,7 +221,7 @@ test.each<[string, 'DELETE' | 'PUT', string, object | undefined]>([
   const name = `gone-${(await slice.ok<string[]>('GET', '/1.0/x-auth/groups')).length}`;
   const members = [`user/${name}`];
   await slice.ok('POST', '/1.0/x-auth/groups', { name: `viewers-${name}`, members, roles: [{ role: 'viewer', type: 'server' }] });
-  await share(name, name);
+  await done(slice.ask('POST', SHARES, { project: name, name, existing_user: true }));
   const [browser, laptop, late] = [await logIn(name), await slice.client(name), await slice.client(`late-${name}`)];
   await redeem(laptop, await browser.ok('POST', TOKENS, {}));
   const unused = await browser.ok<AuthClientToken>('POST', TOKENS, {});
@@ -224,7 +232,7 @@ test.each<[string, 'DELETE' | 'PUT', string, object | undefined]>([
   expect([(await redeem(late, unused)).status, (await new LoginBrowser(address).logIn({ recovery_code: code })).status]).toEqual([
     403, 401,
   ]);
-  expect((await plan({ project: 'next', name })).metadata).toMatchObject({ is_new: true });
+  expect((await plan({ project: 'next', name, existing_user: true })).metadata).toMatchObject({ is_new: true });
 });
 
 test('a share is listed and can be ended after its group was renamed, and says so if the group has other members', async () => {
