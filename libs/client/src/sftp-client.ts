@@ -5,6 +5,9 @@ import { path } from './incus-client.js';
 import type { FileAttributes } from './sftp-packets.js';
 import { OpenFlag, Packet, PacketReader, PacketWriter, SftpStatus } from './sftp-packets.js';
 
+/** About what an entry of a directory costs besides its name. */
+const ENTRY_BYTES = 64;
+
 const VERSION = 3;
 /** Largest packet accepted, in bytes; a server that sends more is not speaking SFTP. */
 const PACKET_BYTES_MAX = 256 * 1024;
@@ -178,11 +181,16 @@ export class SftpClient {
     return this.singleName(Packet.RealPath, file);
   }
 
-  async readDir(dir: string): Promise<DirectoryEntry[]> {
+  async readDir(dir: string, bytesMax = Number.POSITIVE_INFINITY): Promise<DirectoryEntry[]> {
     const handle = await this.handle(Packet.OpenDir, (packet) => packet.text(dir));
     const entries: DirectoryEntry[] = [];
     try {
-      for (let names = await this.names(handle); names.length > 0; names = await this.names(handle)) entries.push(...names);
+      let bytes = 0;
+      for (let names = await this.names(handle); names.length > 0; names = await this.names(handle)) {
+        bytes += names.reduce((sum, { name }) => sum + name.length + ENTRY_BYTES, 0);
+        if (bytes > bytesMax) throw new Error(`The directory has more than ${entries.length} entries, which is too many to list. Use SFTP`);
+        entries.push(...names);
+      }
     } finally {
       await this.closeHandle(handle);
     }

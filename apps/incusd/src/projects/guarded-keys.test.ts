@@ -44,7 +44,7 @@ test.each<[ConfigMap, string]>([
   [{ type: 'disk', pool: 'a', source: 'v', path: '/v', 'raw.mount.options': 'noatime,idmap=/proc/1/ns/user' }, 'restricted.devices.disk'],
   [{ type: 'disk', pool: 'a', path: '/', 'initial.zfs.delegate': 'true' }, LOW_LEVEL],
 ])('the device %j needs %s, unless it is stored', (device, allowed) => {
-  const surroundings = { poolConfig: () => ({}), nicRoutesOnHost: () => true };
+  const surroundings = { poolConfig: () => ({}), routedOn: (network: string) => network };
   const check =
     (permission?: string, before: ConfigMap = {}) =>
     (): void =>

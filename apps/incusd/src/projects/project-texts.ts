@@ -92,8 +92,8 @@ export const PROJECT_TEXTS: KeyTexts = {
   ],
   'restricted.networks.integrations': ['Network integrations that may be used, separated by commas.', 'all'],
   'restricted.networks.subnets': [
-    'Subnets as `NETWORK:CIDR`, separated by commas. The routes of NICs on a bridge, and the external addresses of OVN networks on an uplink, must lie in them.',
-    'no routes on bridges, all addresses of an uplink',
+    'Subnets as `NETWORK:CIDR`, separated by commas. The routes of NICs on a bridge must lie in them. So must, under the name of the uplink, the external addresses of OVN networks and the routes of NICs on a shared OVN network.',
+    'none',
   ],
   'restricted.networks.uplinks': ['Networks that OVN networks may use as their uplink, separated by commas.', 'none'],
   'restricted.networks.zones': ['Network zones that may be used, and in which zones may be created, separated by commas.', 'none'],

@@ -106,6 +106,17 @@ const ANY_NIC = 'restricted.devices.nic';
 const HOST_NAME: Guard = { ...onChange([ANY_NIC]), reason: `Naming the interface on the host ("host_name") needs ${ANY_NIC}=allow` };
 /** A tag leads into a different network on the same bridge, except that of a nested NIC of OVN. */
 const VLAN: Guard = onChange([ANY_NIC], (value, nic) => value === 'none' || Boolean(nic['nested']));
+const upTo = (max: number, option: string): Guard => ({
+  ...onChange([ANY_NIC], (value) => Number(value) <= max),
+  reason: `A value of "${option}" above ${max} needs ${ANY_NIC}=allow`,
+});
+/** Linux lets every program choose up to 6. Higher values pass the host's own traffic, or select its classes. */
+const PACKET_PRIORITY = upTo(6, 'limits.priority');
+/** The queue is in the host's memory. */
+const QUEUE_LENGTH = upTo(10_000, 'queue.tx.length');
+/** The host looks into its `local` table first, and a VRF is a network that no list of the project names. */
+const ROUTING = ['restricted.containers.lowlevel', 'restricted.virtual-machines.lowlevel'];
+const HOST_TABLES: Guard = onChange(ROUTING, (value) => listItems(value).every((table) => Number(table) !== 255));
 export const HOST_ROUTES: Guard = byOwnRule('restricted.networks.subnets', ANY_NIC);
 
 /** The checks of NIC options. Each kind of NIC has some of these options. */
@@ -117,32 +128,32 @@ const NIC_CHECKS = {
   hwaddr: safe(isMac),
   'io.bus': safe(oneOf('virtio', 'usb', 'e1000e')),
   'ipv4.address': safe(isIpv4),
-  'ipv4.address.external': safe(isIpv4),
+  'ipv4.address.external': guarded(HOST_ROUTES, isIpv4),
   'ipv4.gateway': safe(gateway),
   'ipv4.host_address': safe(isIpv4),
-  'ipv4.host_table': safe(isUint32),
+  'ipv4.host_table': guarded(HOST_TABLES, isUint32),
   'ipv4.neighbor_probe': safe(isBool),
   'ipv4.routes': guarded(HOST_ROUTES, listOf(isIpv4Network)),
   'ipv4.routes.external': guarded(HOST_ROUTES, listOf(isIpv4Network)),
   'ipv6.address': safe(isIpv6),
-  'ipv6.address.external': safe(isIpv6),
+  'ipv6.address.external': guarded(HOST_ROUTES, isIpv6),
   'ipv6.gateway': safe(gateway),
   'ipv6.host_address': safe(isIpv6),
-  'ipv6.host_table': safe(isUint32),
+  'ipv6.host_table': guarded(HOST_TABLES, isUint32),
   'ipv6.neighbor_probe': safe(isBool),
   'ipv6.routes': guarded(HOST_ROUTES, listOf(isIpv6Network)),
   'ipv6.routes.external': guarded(HOST_ROUTES, listOf(isIpv6Network)),
   'limits.egress': safe(oneLine),
   'limits.ingress': safe(oneLine),
   'limits.max': safe(oneLine),
-  'limits.priority': safe(isUint32),
+  'limits.priority': guarded(PACKET_PRIORITY, isUint32),
   mode: safe(oneOf('bridge', 'vepa', 'passthru', 'private')),
   mtu: safe(isMtu),
   name: safe(isInterfaceName),
   nested: safe(oneLine),
   network: guarded(byOwnRule('restricted.networks.access'), naming(oneLine, { kind: 'network' })),
   parent: guarded(byOwnRule(ANY_NIC), naming(oneLine, { kind: 'interface' })),
-  'queue.tx.length': safe(isUint32),
+  'queue.tx.length': guarded(QUEUE_LENGTH, isUint32),
   'security.acls': safe(naming(oneLine, { kind: 'acl', list: true })),
   'security.acls.default.egress.action': safe(oneOf('allow', 'allow-stateless', 'drop', 'reject')),
   'security.acls.default.egress.logged': safe(isBool),
@@ -154,7 +165,7 @@ const NIC_CHECKS = {
   'security.port_isolation': safe(isBool),
   'security.promiscuous': safe(isBool),
   vlan: guarded(VLAN, isVlan),
-  vrf: safe(oneLine),
+  vrf: guarded(onChange(ROUTING), oneLine),
 } satisfies KeyRules;
 
 export type NicKind = `nic-${'bridged' | 'p2p' | 'macvlan' | 'physical' | 'ipvlan' | 'routed' | 'sriov' | 'ovn'}`;
@@ -309,9 +320,9 @@ const NIC_OVERRIDES: Readonly<Partial<Record<NicKind, DeviceRules>>> = {
   'nic-routed': {
     ...QUEUE_RULES,
     'ipv4.address': safe(optional(listOf(isIpv4))),
-    'ipv4.host_tables': safe(optional(listOf(isUint32))),
+    'ipv4.host_tables': guarded(HOST_TABLES, optional(listOf(isUint32))),
     'ipv6.address': safe(optional(listOf(isIpv6))),
-    'ipv6.host_tables': safe(optional(listOf(isUint32))),
+    'ipv6.host_tables': guarded(HOST_TABLES, optional(listOf(isUint32))),
   },
   'nic-sriov': {
     pci: safe(optional(pciAddress)),

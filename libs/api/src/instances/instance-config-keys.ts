@@ -17,6 +17,7 @@ import {
   isCpuSet,
   isInt64,
   isIp,
+  isPossibleCpuSet,
   isPriority,
   isSize,
   isUint32,
@@ -38,6 +39,7 @@ import { EXIT_STATUS_KEY, RESTART_POLICY_KEY, restartPolicyError } from './resta
 import { byOwnRule, freeForm, guarded, type KeyRule, type KeyRules, ruleIn, safe, secret } from '../values/key-rules.js';
 import { naming } from '../values/key-references.js';
 import {
+  CPU_WEIGHT,
   INTERCEPTION,
   LOW_LEVEL,
   LOW_LEVEL_CONTAINER,
@@ -199,7 +201,7 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   [LIFETIME_KEYS.expired]: any(safe(anything)),
   [LIFETIME_KEYS.holder]: any(safe(anything)),
   'limits.cpu': any(safe(optional(isCpuLimit)), { isLive: true }),
-  'limits.cpu.nodes': any(safe(optional(either(isCpuSet, oneOf('0', 'balanced')))), { isLive: true }),
+  'limits.cpu.nodes': any(safe(optional(either(isPossibleCpuSet, oneOf('0', 'balanced')))), { isLive: true }),
   'limits.disk.priority': any(safe(optional(isPriority)), { isLive: true }),
   'limits.memory': any(safe(memoryLimit), { isLive: true }),
   'limits.memory.oom_priority': any(guarded(LOW_LEVEL, optional(inRange(-1000, 1000))), { isLive: true }),
@@ -249,7 +251,7 @@ export const INSTANCE_CONFIG_KEYS: Readonly<Record<string, InstanceConfigKey>> =
   'volatile.uuid.generation': any(guarded(VOLATILE, optional(isUuid))),
 
   // Containers.
-  'limits.cpu.allowance': container(safe(cpuAllowance), { isLive: true }),
+  'limits.cpu.allowance': container(guarded(CPU_WEIGHT, cpuAllowance), { isLive: true }),
   'limits.cpu.priority': container(safe(optional(isPriority)), { isLive: true }),
   'limits.hugepages.64KB': container(safe(optional(isSize)), { isLive: true }),
   'limits.hugepages.1MB': container(safe(optional(isSize)), { isLive: true }),

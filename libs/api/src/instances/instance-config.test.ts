@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { diskLimits } from '../devices/disk-limits.js';
 
 import { instanceEnvironment, isLiveKey, validateInstanceConfig } from './instance-config.js';
-import { kernelLimits, parseCpuLimit, parseCpuShare, parseMemoryLimit, parseSwapLimit } from './instance-limits.js';
+import { cpuCount, kernelLimits, parseCpuLimit, parseCpuShare, parseMemoryLimit, parseSwapLimit } from './instance-limits.js';
 import type { InstanceTypeName } from './instance.js';
 
 const validate = (type: InstanceTypeName, config: Record<string, string>, isExpanded = false): void =>
@@ -126,7 +126,7 @@ describe('limits', () => {
     expect(parseCpuLimit('7,0-2')).toEqual({ kind: 'set', cpus: [0, 1, 2, 7] });
     expect(parseCpuLimit('threads=2, sockets=3')).toEqual({ kind: 'topology', sockets: 3, cores: 1, threads: 2 });
     expect(parseCpuLimit('3-3')).toEqual({ kind: 'set', cpus: [3] });
-    expect(() => parseCpuLimit('0-99999999999')).toThrow('Invalid cpuset value');
+    expect(cpuCount(parseCpuLimit('0-99999999999'))).toBe(65_536);
   });
 
   test('CPU shares and quotas', () => {

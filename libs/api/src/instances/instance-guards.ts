@@ -33,6 +33,12 @@ export const NVIDIA: Guard = onChange(['restricted.devices.gpu', CONTAINERS], is
 /** For keys of containers that Incus lets every project set. */
 export const lowLevelUnless = (isHarmless?: Guard['isHarmless']): Guard => onChange([CONTAINERS], isHarmless);
 
+/** A percentage is a weight, and every other instance has 100. */
+export const CPU_WEIGHT: Guard = {
+  ...lowLevelUnless((value) => !value.endsWith('%') || Number.parseInt(value, 10) <= 100),
+  reason: `A share above 100% needs ${CONTAINERS}=allow`,
+};
+
 /** The lines of a deny list go into the seccomp policy, where other actions would allow or intercept a call. */
 export const onlyDenies = (list: string): boolean =>
   list.split('\n').every((line) => /^(\w+( (kill|trap|errno \d+))?|\[\w+\])?$/.test(line.trim()));

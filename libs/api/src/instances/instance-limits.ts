@@ -47,8 +47,8 @@ export function parseNumberRanges(value: string): readonly number[] {
   for (const chunk of value.split(',')) {
     const [low = '', high = low] = chunk.trim().split('-');
     if (!/^[0-9]+$/.test(low) || !/^[0-9]+$/.test(high)) throw invalid(`Invalid cpuset value: ${value}`);
-    if (Number(high) >= CPUS_MAX) throw invalid(`Invalid cpuset value: ${value}`);
-    ranges.push([Number(low), Number(high)]);
+    // Loops over all instances read this, so one stored value must neither fail nor take long.
+    ranges.push([Number(low), Math.min(Number(high), CPUS_MAX - 1)]);
   }
   const numbers: number[] = [];
   for (const [low, high] of ranges.sort((a, b) => a[0] - b[0]))

@@ -9,6 +9,6 @@ test("a restricted project may use only the pool's options for mkfs", () => {
   expect(volume('-I 256')).toThrow("may use only the pool's volume.block.create_options");
   const devices = { root: { type: 'disk', path: '/', pool: 'pool', 'initial.block.create_options': '-I 256' } };
   expect(() =>
-    checkDeviceHostAccess(project, { kind: 'container', name: 'c', devices }, {}, { poolConfig, nicRoutesOnHost: () => false }),
+    checkDeviceHostAccess(project, { kind: 'container', name: 'c', devices }, {}, { poolConfig, routedOn: () => undefined }),
   ).toThrow("may use only the pool's volume.block.create_options");
 });

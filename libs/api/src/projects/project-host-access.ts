@@ -24,8 +24,11 @@ interface Project {
 
 /** Facts from the database that the checks of devices need. */
 export interface DeviceSurroundings {
-  /** Whether the routes of a NIC on this network go into the host's routing table. */
-  readonly nicRoutesOnHost: (network: string) => boolean;
+  /**
+   * The network under whose name the project needs subnets for the routes of a NIC on this one: a bridge itself, or the uplink of a shared
+   * OVN network. Undefined if the routes concern only the project.
+   */
+  readonly routedOn: (network: string) => string | undefined;
   readonly poolConfig: (pool: string) => ConfigMap;
 }
 
@@ -101,27 +104,25 @@ function optionRefusal(restrictions: ConfigMap, device: ConfigMap, former: Confi
     .find((reason) => reason !== undefined);
 }
 
-function routeRefusal(
-  restrictions: ConfigMap,
-  nic: ConfigMap,
-  former: ConfigMap,
-  { nicRoutesOnHost }: DeviceSurroundings,
-): string | undefined {
+function routeRefusal(restrictions: ConfigMap, nic: ConfigMap, former: ConfigMap, { routedOn }: DeviceSurroundings): string | undefined {
   if (nic['type'] !== 'nic' || restriction(restrictions, 'restricted.devices.nic') === 'allow') return undefined;
   const network = nic['network'] ?? '';
   const known = new Set(former['network'] === network ? routesOf(former) : []);
   const added = routesOf(nic).filter((route) => !known.has(route));
-  if (added.length === 0 || !nicRoutesOnHost(network)) return undefined;
+  const scope = added.length === 0 ? undefined : routedOn(network);
+  if (scope === undefined) return undefined;
   const subnets = listed(restrictions, 'restricted.networks.subnets').flatMap((entry) =>
-    entry.startsWith(`${network}:`) ? (parseCidr(entry.slice(network.length + 1)) ?? []) : [],
+    entry.startsWith(`${scope}:`) ? (parseCidr(entry.slice(scope.length + 1)) ?? []) : [],
   );
-  const outside = added.find((route) => !subnets.some((subnet) => covers(subnet, parseCidr(route))));
+  const outside = added.find((route) => !subnets.some((subnet) => covers(subnet, parseCidr(withLength(route)))));
   if (outside === undefined) return undefined;
-  return `Route ${quote(outside)} not allowed in project: restricted.networks.subnets has no subnet of network ${quote(network)} that contains it`;
+  return `Route ${quote(outside)} not allowed in project: restricted.networks.subnets has no subnet of network ${quote(scope)} that contains it`;
 }
 
 const routesOf = (nic: ConfigMap): string[] =>
   Object.keys(nic).flatMap((option) => (optionRules('nic', option).some(({ guard }) => guard === HOST_ROUTES) ? listed(nic, option) : []));
+
+const withLength = (route: string): string => (route.includes('/') ? route : `${route}/${route.includes(':') ? 128 : 32}`);
 
 const covers = (outer: IpNetwork, inner: IpNetwork | undefined): boolean =>
   inner !== undefined &&

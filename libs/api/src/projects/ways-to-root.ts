@@ -16,7 +16,7 @@ const WAYS_TO_ROOT: readonly string[] = [
   PROXIES,
 ];
 
-/** Root of a VM writes to a shared directory as root of the host. */
+/** Root of a VM reads a shared directory as root of the host. */
 const SYSTEM_PATHS = '/bin /boot /dev /etc /lib /lib64 /proc /root /run /sbin /sys /usr /var/lib/incus /var/run /var/spool'.split(' ');
 
 const isWithin = (path: string, parent: string): boolean => parent === '/' || `${path}/`.startsWith(`${parent}/`);

@@ -3,7 +3,7 @@
  * the option are added by the caller.
  */
 
-import { isCpuTopology, readCpuTopology } from './cpu-topology.js';
+import { CPUS_MAX, isCpuTopology, readCpuTopology } from './cpu-topology.js';
 import {
   type IpAddress,
   type IpNetwork,
@@ -228,8 +228,13 @@ export const isCpuSet: Check = (value) => {
 };
 
 /** A number of CPUs, a set of them, or a topology. */
+/** For new values. Earlier releases have stored larger numbers, which {@link isCpuSet} still reads. */
+export const isPossibleCpuSet: Check = (value) =>
+  isCpuSet(value) ??
+  (value.split(/[,-]/).some((number) => Number(number) > CPUS_MAX) ? `No server has more than ${CPUS_MAX} CPUs` : undefined);
+
 export const isCpuLimit: Check = (value) => {
-  if (!isCpuTopology(value)) return isCpuSet(value);
+  if (!isCpuTopology(value)) return isPossibleCpuSet(value);
   const topology = readCpuTopology(value);
   return typeof topology === 'string' ? topology : undefined;
 };

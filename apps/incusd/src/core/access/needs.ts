@@ -189,8 +189,9 @@ function ofInstance(path: readonly string[], reads: boolean, isList: boolean): E
       return reads ? 'can_view' : 'can_manage_snapshots';
     case 'backups':
       return reads && path[2] !== 'export' ? 'can_view' : 'can_manage_backups';
+    case 'nvram':
     case 'debug':
-      return 'can_edit'; // memory holds secrets
+      return 'can_edit'; // UEFI variables and memory hold secrets
     default:
       return reads ? 'can_view' : 'can_edit';
   }

@@ -3,6 +3,9 @@ import { quote } from '@incus/api/values/go-text.js';
 import { isMissing, type SftpClient } from '@incus/client/sftp-client.js';
 import { isDirectory } from '@incus/client/sftp-packets.js';
 
+/** A guest decides how many entries its directories have, and the agent of a VM could send them for ever. */
+export const LISTING_BYTES_MAX = 32 * 1024 * 1024;
+
 /** Linux takes no longer path. The agent of a VM could report directories without end. */
 const PATH_MAX = 4096;
 
@@ -16,7 +19,7 @@ export function treeRoot(path: string): string {
 /** Deletes everything in a directory. Links are deleted, not followed. */
 export async function emptyDirectory(client: SftpClient, directory: string, signal: AbortSignal): Promise<void> {
   if (directory.length > PATH_MAX) throw invalid(`Cannot delete paths of more than ${PATH_MAX} characters`);
-  for (const { name } of await client.readDir(directory)) {
+  for (const { name } of await client.readDir(directory, LISTING_BYTES_MAX)) {
     signal.throwIfAborted();
     await removeEntry(client, `${directory}/${name}`, signal).catch((error: unknown) => {
       if (!isMissing(error)) throw error;

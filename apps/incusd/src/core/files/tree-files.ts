@@ -7,7 +7,7 @@ import { isMissing, SftpClient, SftpError, type OpenFile, writeFlags } from '@in
 import { type FileAttributes, isDirectory, isRegular, isSymlink, SftpStatus } from '@incus/client/sftp-packets.js';
 import { readAll } from '../http/body.js';
 import type { FileTree } from './file-tree.js';
-import { emptyDirectory, treeRoot } from './remove-tree.js';
+import { LISTING_BYTES_MAX, emptyDirectory, treeRoot } from './remove-tree.js';
 import { replaceFile } from './replace-file.js';
 
 export interface FileFacts {
@@ -77,7 +77,7 @@ export class TreeFiles {
   ): Promise<FileRead> {
     switch (facts.type) {
       case 'directory': {
-        const names = (await client.readDir(path)).map((entry) => entry.name);
+        const names = (await client.readDir(path, LISTING_BYTES_MAX)).map((entry) => entry.name);
         return { kind: 'directory', facts, names: names.sort() };
       }
       case 'symlink': {

@@ -5,6 +5,8 @@ import { certificateOf, pemTextOf } from '@incus/client/pem-file.js';
 
 /** Weaker RSA keys are refused, as in Incus. */
 const RSA_BITS_MIN = 2048;
+/** Each handshake with a larger key takes the daemon's time. */
+const RSA_BITS_MAX = 8192;
 
 /** A certificate as the trust store keeps it. */
 export interface ClientCertificate {
@@ -41,6 +43,7 @@ export function readCertificate(der: Buffer, nowMs: number): ClientCertificate {
   const { asymmetricKeyType, asymmetricKeyDetails } = certificate.publicKey;
   if (asymmetricKeyType === 'rsa' && (asymmetricKeyDetails?.modulusLength ?? 0) < RSA_BITS_MIN)
     throw invalid('RSA key is too weak (minimum of 2048bit)');
+  if ((asymmetricKeyDetails?.modulusLength ?? 0) > RSA_BITS_MAX) throw invalid(`RSA key is too large (maximum of ${RSA_BITS_MAX}bit)`);
   return {
     pem: certificate.toString(),
     der: certificate.raw,

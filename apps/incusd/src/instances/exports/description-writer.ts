@@ -63,6 +63,7 @@ export class DescriptionWriter {
     try {
       return backupConfigYaml(
         describeForBackup(view, {
+          staysInPool: true,
           record,
           rendered: this.instances.render(record),
           volume: this.specs.volumeOf(record),

@@ -1,5 +1,5 @@
 import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { statSync, truncateSync, writeFileSync } from 'node:fs';
+import { mkdirSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
@@ -231,4 +231,15 @@ describe('disks of the host', () => {
   ])('a root disk with %j is refused', async (options, error) =>
     expect(await create('options', { devices: { root: { ...ROOT, ...options } } })).toContain(error),
   );
+});
+
+test("root of a tenant's VM does not write to a restricted path as root of the host", async () => {
+  const source = join(slice.dir, 'shared');
+  mkdirSync(source);
+  const config = { restricted: 'true', 'restricted.devices.disk': 'allow', 'restricted.devices.disk.paths': source };
+  await slice.ok('POST', '/1.0/projects', { name: 'confined', config });
+  const devices = { root: ROOT, data: { type: 'disk', source, path: '/data' } };
+  const post = { name: 'writer', type: 'virtual-machine', source: { type: 'none' }, devices, start: true };
+  expect(await result(slice.ask('POST', '/1.0/instances?project=confined', post))).toBe('');
+  expect(driver.specs.get('confined_writer')).toMatchObject({ mounts: [{ device: 'data', owners: [] }] });
 });

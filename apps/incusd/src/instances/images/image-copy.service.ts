@@ -11,6 +11,7 @@ import {
   updateImage,
 } from '@incus/db/repositories/images/images.repository.js';
 import type { Store, Tx, View } from '@incus/db/store/store.js';
+import { demand } from '../../core/access/authorizer.js';
 import { type Caller, DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { sees } from '../../core/access/rights.js';
 import { clock } from '../../core/clock.js';
@@ -52,6 +53,7 @@ export class ImageCopyService {
       profiles: post.profiles ?? ['default'],
     };
     if (own !== undefined) {
+      demand(caller, 'can_edit', { type: 'image', project: own.project, name: fingerprint });
       await updateImage(tx, caller.project, own.id, content);
       announce(tx, caller, 'image-updated', fingerprint);
     } else {

@@ -1,5 +1,7 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
+import { Fault } from '@incus/base/fault.js';
+import { requireAtMost } from '@incus/api/values/list-limits.js';
 import type { ImageAlias } from '@incus/api/images/image.js';
 import { type Caller, link } from '../../core/access/caller.js';
 import { clock } from '../../core/clock.js';
@@ -34,8 +36,13 @@ export interface UsedToken {
  */
 const KEPT_AFTER_USE_MS = 60_000;
 
+const LIFETIME_MS = 3_600_000;
+/** Tokens are kept in memory, so a project has a limited number of them, each of a limited size. */
+const UNUSED_MAX = 1_000;
+const PUSHED_CHARACTERS_MAX = 64 * 1024;
+
 /**
- * Secrets that let a stranger see one image, or upload it, once.
+ * Secrets that let a stranger see one image, or upload it, once and within an hour.
  *
  * The first use ends the token's operation; the secret goes on working for a moment. A token whose operation was
  * cancelled by hand is treated alike, as in Incus.
@@ -46,7 +53,12 @@ export class ImageTokens {
 
   constructor(@Inject(OperationsService) private readonly operations: OperationsService) {}
 
+  /** @throws Fault `too-many`, `invalid` */
   create(caller: Caller, fingerprint: string, pushed?: PushedImage): Operation {
+    const unused = [...this.tokens].filter(({ project, operation }) => project === caller.project && !operation.isFinal);
+    if (unused.length >= UNUSED_MAX)
+      throw new Fault('too-many', `This project has ${UNUSED_MAX} unused secrets of images. Cancel their operations, or try again later`);
+    requireAtMost('characters in the description of an image', JSON.stringify([fingerprint, pushed]).length, PUSHED_CHARACTERS_MAX);
     const secret = randomBytes(32).toString('hex');
     const operation = this.operations.begin(caller, {
       class: 'token',
@@ -75,7 +87,9 @@ export class ImageTokens {
     if (secret === '' || fingerprint === '') return undefined;
     const given = digest(secret);
     for (const token of this.tokens) {
-      const isMeant = (project === undefined || token.project === project) && token.fingerprint.startsWith(fingerprint);
+      // Anybody who creates images gets a token for the upload of any fingerprint, so it must not show that image.
+      const isForThis = project === undefined ? token.pushed === undefined : token.project === project;
+      const isMeant = isForThis && token.fingerprint.startsWith(fingerprint);
       if (!isMeant || !timingSafeEqual(token.secret, given)) continue;
       if (!token.operation.isFinal) token.operation.cancel();
       return { pushed: token.pushed };
@@ -86,7 +100,14 @@ export class ImageTokens {
   private keep(token: Token): void {
     this.tokens.add(token);
     const forget = (): void => void this.tokens.delete(token);
-    void token.operation.done.then(() => clock.after(KEPT_AFTER_USE_MS, forget));
+    const expiry = clock.after(LIFETIME_MS, () => {
+      forget();
+      token.operation.cancel();
+    });
+    void token.operation.done.then(() => {
+      clearTimeout(expiry);
+      clock.after(KEPT_AFTER_USE_MS, forget);
+    });
   }
 }
 

@@ -32,6 +32,8 @@ export function describeForBackup(
     readonly volume: InstanceVolume;
     readonly withSnapshots: boolean;
     readonly memberId: number;
+    /** For the recovery of the pool. Its configuration is for administrators, so exports and migrations go without it. */
+    readonly staysInPool?: boolean;
   },
 ): BackupConfig {
   const { record, rendered, withSnapshots } = subject;
@@ -44,7 +46,7 @@ export function describeForBackup(
     container: rendered,
     snapshots: snapshots.map((snapshot) => renderSnapshot(record, snapshot, undefined)),
     pool: {
-      config: pool.config,
+      config: subject.staysInPool === true ? pool.config : {},
       description: pool.description,
       name: pool.name,
       driver: pool.driver,

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { InstancePortForwardPostSchema } from '@incus/api/instances/port-forward.schema.js';
 import { decode } from '@incus/api/values/decode.js';
 import { relayTcp } from '@incus/client/tcp-relay.js';
+import { demand } from '../../core/access/authorizer.js';
 import type { UpgradeRoute } from '../../core/http/upgrades.js';
 import type { InstancesService } from '../listing/instances.service.js';
 import type { InstancePorts } from './instance-ports.service.js';
@@ -23,6 +24,8 @@ export const portForwardRoute = (instances: InstancesService, ports: InstancePor
     checkRaw('tcp');
     const { address, port } = decode(InstancePortForwardPostSchema, await readJson());
     const instance = await instances.record(caller, name);
+    // Any other address may be that of a neighbour, which trusts this instance.
+    if (!['', '127.0.0.1', '::1'].includes(address)) demand(caller, 'can_exec', { type: 'instance', project: instance.project, name });
     const guest = await ports.connect(instance, { address: address || '127.0.0.1', port }, AbortSignal.timeout(CONNECT_MS));
     try {
       const client = acceptRaw('tcp');

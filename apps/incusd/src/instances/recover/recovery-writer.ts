@@ -137,7 +137,7 @@ export class RecoveryWriter {
     const described = volumes.flatMap((volume) =>
       volume.kind === 'instance' && volume.config.pool !== undefined ? [volume.config.pool] : [],
     );
-    const config = described[0]?.config ?? spec.config;
+    const config = described.find((pool) => Object.keys(pool.config).length > 0)?.config ?? spec.config;
     const description = described[0]?.description ?? '';
     await insertStoragePool(tx, this.thisMember.id, { name: spec.name, driver: spec.driver, description, config });
     tx.emit(lifecycleEvent(caller, { action: 'storage-pool-created', path: ['storage-pools', spec.name], project: '' }));

@@ -7,6 +7,7 @@ import type { ProfilePut } from '@incus/api/projects/profile.js';
 import { findInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { ProfileRecord } from '@incus/db/repositories/projects/profiles.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { sees } from '../../core/access/rights.js';
 import type { Caller } from '../../core/access/caller.js';
 import type { ProfileUsers } from '../core/profile-users.port.js';
 import { SLICE, SlicedRead, slicesOf } from '../../core/sliced-read.js';
@@ -59,6 +60,19 @@ const idleScheduleOf = (view: View, { before, after: { project, name, expandedCo
 const getsNewAddress = ({ before, after }: UserChange): boolean =>
   Object.entries(after.expandedDevices).some(([name, nic]) => getsAddress(before.expandedDevices[name], nic));
 
+/** Other projects use the profiles of `default`. An error must not tell the profile's operator about their instances. */
+function withoutForeignUsers(caller: Caller, profile: ProfileRecord, error: unknown): unknown {
+  if (!(error instanceof Fault)) return error;
+  const named = new Set([...error.message.matchAll(/(?:"|Instance: )([\w-]+)/g)].map(([, name]) => name));
+  const isForeign = ({ project, instance }: ProfileRecord['usedBy'][number]): boolean =>
+    project !== profile.project && named.has(instance) && !sees(caller, 'instance', project, instance);
+  if (!profile.usedBy.some(isForeign)) return error;
+  return new Fault(
+    error.kind,
+    `An instance of a different project cannot take this change of profile ${quote(profile.name)}. Ask an administrator`,
+  );
+}
+
 /** Checks a profile change against the instances that use the profile, and applies it to them. */
 @Injectable()
 export class InstanceProfileUsers implements ProfileUsers {
@@ -70,7 +84,13 @@ export class InstanceProfileUsers implements ProfileUsers {
     @Inject(DiskSizes) private readonly sizes: DiskSizes,
   ) {}
 
-  async profileChanging(caller: Caller, profile: ProfileRecord, put: ProfilePut, commit: () => Promise<void>): Promise<void> {
+  profileChanging(caller: Caller, profile: ProfileRecord, put: ProfilePut, commit: () => Promise<void>): Promise<void> {
+    return this.change(caller, profile, put, commit).catch((error: unknown) => {
+      throw withoutForeignUsers(caller, profile, error);
+    });
+  }
+
+  private async change(caller: Caller, profile: ProfileRecord, put: ProfilePut, commit: () => Promise<void>): Promise<void> {
     const content = { project: profile.project, name: profile.name, config: put.config, devices: put.devices };
     // The slices read what this member has, so it catches up first.
     await this.store.read(() => undefined);

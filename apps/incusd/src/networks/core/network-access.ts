@@ -6,11 +6,13 @@ import { getNetwork, type NetworkRecord } from '@incus/db/repositories/networks/
 import {
   effectiveProjectOf,
   getProject,
+  listProjects,
   type ProjectFeature,
   type ProjectRecord,
 } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { isClosedStackNetwork } from '@incus/api/server/stack-networks.js';
+import { authorizerOf } from '../../core/access/authorizer.js';
 import type { Caller } from '../../core/access/caller.js';
 
 /** The project that a request names, and the project that owns its networks. */
@@ -34,15 +36,24 @@ export function scopeOf(view: View, project: string, feature: ProjectFeature): N
  * @param member Whose member-specific keys are included.
  * @throws Fault `not-found`
  */
-export function loadNetwork(view: View, member: string, caller: Pick<Caller, 'project'>, name: string): NetworkRecord {
+export function loadNetwork(view: View, member: string, caller: Caller, name: string): NetworkRecord {
   const scope = scopeOf(view, caller.project, 'networks');
   try {
     const network = getNetwork(view, member, scope.owner, name);
-    if (networkAllowed(scope.requested, name, network)) return network;
+    if (isNetworkShown(view, caller, scope, name, network)) return network;
   } catch (error) {
     throw faultFrom('Failed loading network', error);
   }
   throw notFound('Network not found', coded('missing network'));
+}
+
+/** A tenant may name the project `default` to read what it inherits. Then one of its own projects must allow the network. */
+export function isNetworkShown(view: View, caller: Caller, scope: NetworkScope, name: string, managed: NetworkRecord | undefined): boolean {
+  if (!networkAllowed(scope.requested, name, managed)) return false;
+  const authorizer = authorizerOf(caller);
+  if (authorizer.allows('can_view', { type: 'network', project: caller.project, name })) return true;
+  const own = listProjects(view).filter((project) => authorizer.projects?.has(project.name) === true);
+  return own.some((project) => effectiveProjectOf(project, 'networks') === scope.owner && networkAllowed(project, name, managed));
 }
 
 const names = (list: string | undefined): string[] => (list ?? '').split(',').map((name) => name.trim());

@@ -19,7 +19,7 @@ import { listed, sees } from '../../core/access/rights.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { inTurns } from '../../core/sliced-read.js';
 import { StoreOf } from '../../core/store.port.js';
-import { networkAllowed, type NetworkScope, scopeOf } from '../core/network-access.js';
+import { isNetworkShown, networkAllowed, type NetworkScope, scopeOf } from '../core/network-access.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
 import { NetworkAvailability } from '../state/network-availability.js';
 import { asWhole, renderInterface, renderNetwork } from './network-render.js';
@@ -98,7 +98,7 @@ export class NetworkListingService {
   private find(view: View, caller: Caller, name: string): { readonly scope: NetworkScope; readonly network: NetworkRecord | undefined } {
     const scope = scopeOf(view, caller.project, 'networks');
     const network = findNetwork(view, this.thisMember.name, scope.owner, name);
-    if (!networkAllowed(scope.requested, name, network)) throw notFound('Network not found', coded('missing network'));
+    if (!isNetworkShown(view, caller, scope, name, network)) throw notFound('Network not found', coded('missing network'));
     return { scope, network };
   }
 

@@ -60,16 +60,18 @@ export function requireOutside(view: View, network: NetworkRecord, address: IpAd
 
 /**
  * Checks the addresses of a network that are visible on its uplink: subnets without NAT, and NAT addresses.
- * @throws Fault `invalid`, with Incus' message
+ * @param stored Its configuration before the change. @throws Fault `invalid`, with Incus' message
  */
-export function requireExternalSubnets(view: View, network: NetworkRecord): void {
+export function requireExternalSubnets(view: View, network: NetworkRecord, stored: ConfigMap): void {
   const uplink = uplinkOf(view, network);
   for (const key of FAMILIES.map((family) => `${family}.nat.address`))
     if (network.config[key] && !isRouted(uplink))
       throw invalid(`Cannot specify ${quote(key)} when uplink ovn.ingress_mode is not "routed"`);
   const requireRouted = routedCheck(uplink, getProject(view, network.project));
+  const former = stored['network'] === uplink.name ? claimsOf({ ...network, config: stored }) : [];
+  const known = new Set(former.map(({ subnet }) => formatCidr(subnet)));
   for (const { kind, subnet } of claimsOf(network).filter((claim) => claim.kind !== 'router')) {
-    requireRouted(subnet);
+    requireRouted(subnet, known.has(formatCidr(subnet)));
     if (rivalsOf(view, uplink, subnet).every((claim) => claim.network === network.id)) continue;
     if (kind === 'nat') throw invalid(`NAT address ${quote(formatIp(subnet.address))} overlaps with another OVN network or NIC`);
     throw overlapping(subnet);
@@ -99,7 +101,7 @@ export function requireExternalOfNic(view: View, own: NicName, nic: ConfigMap, f
   const isOwn = ({ owner }: Claim): boolean =>
     owner?.project === own.project && owner.instance === own.instance && owner.device === own.device;
   for (const route of routes) {
-    requireRouted(route);
+    requireRouted(route, known.has(formatCidr(route)));
     if (known.has(formatCidr(route))) continue;
     if (!isRouted(uplink)) requireSmall(route);
     if (isAnycast(uplink, route)) continue;

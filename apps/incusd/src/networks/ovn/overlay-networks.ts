@@ -26,11 +26,11 @@ export class OverlayNetworks {
     const network = findNetworkById(tx, this.member(), id);
     if (network === undefined || !hasUplink(network)) return;
     requireKnownPeers(tx, network.project, network.config['security.acls'], undefined);
-    await updateNetwork(tx, this.member(), id, { description: network.description, config: this.allocated(tx, network) });
+    await updateNetwork(tx, this.member(), id, { description: network.description, config: this.allocated(tx, network, true) });
   }
 
   /** Returns the complete configuration to store. @throws Fault `invalid` */
-  allocated(view: View, network: NetworkRecord): ConfigMap {
+  allocated(view: View, network: NetworkRecord, isNew = false): ConfigMap {
     if (!hasUplink(network)) return network.config;
     requireTargets(view, network);
     const stored = findNetworkById(view, this.member(), network.id)?.config;
@@ -41,7 +41,7 @@ export class OverlayNetworks {
       const address = eui64Address(subnet, hwaddr);
       return address && formatIp(address);
     });
-    if (config['network'] !== 'none') requireExternalSubnets(view, { ...network, config });
+    if (config['network'] !== 'none') requireExternalSubnets(view, { ...network, config }, isNew ? {} : (stored ?? {}));
     return config;
   }
 }

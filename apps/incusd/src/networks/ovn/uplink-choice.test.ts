@@ -31,6 +31,7 @@ test.each([
   ['192.0.2.0/23', 'in its routes', {}],
   ['192.0.2.0/25', 'would mask the uplink gateway', {}],
   ['10.0.0.0/24', 'in its restricted uplink subnets', RESTRICTED],
+  ['192.0.2.77/32', 'add up:192.0.2.77/32 to restricted.networks.subnets', { restricted: 'true' }],
 ])('%s is refused: %s', (subnet, reason, project) => {
   expect(errorOf(project, subnet)).toContain(reason);
 });

@@ -101,19 +101,25 @@ function addressOn(uplink: NetworkRecord, family: IpFamily, { had, taken, ownAdd
 /**
  * Parses the routes of an uplink and the subnets of a project once, for any number of subnets.
  * @returns Checks that the uplink routes a subnet to the project's networks. It throws Fault `invalid`, with Incus' message.
+ * A project without subnets keeps what `isStored`.
  */
 export function routedCheck(
   uplink: Pick<NetworkRecord, 'name' | 'config'>,
   project: Pick<ProjectRecord, 'config'>,
-): (subnet: IpInterface) => void {
-  const restricted = isFalseOrEmpty(project.config['restricted']) ? [] : listItems(project.config['restricted.networks.subnets']);
+): (subnet: IpInterface, isStored?: boolean) => void {
+  const isRestricted = !isFalseOrEmpty(project.config['restricted']);
+  const restricted = listItems(project.config['restricted.networks.subnets']);
   const prefix = `${uplink.name}:`;
   const isOwn = coveredBy(restricted.flatMap((entry) => (entry.startsWith(prefix) ? entry.slice(prefix.length) : [])));
   const isRouted = coveredBy([...listItems(uplink.config['ipv4.routes']), ...listItems(uplink.config['ipv6.routes'])]);
-  return (subnet) => {
+  return (subnet, isStored = false) => {
     const span = spanOf(subnet);
     const text = (): string => quote(formatCidr(subnet));
-    if (restricted.length > 0 && !isOwn(span)) throw invalid(`Project doesn't contain ${text()} in its restricted uplink subnets`);
+    if (isRestricted && (restricted.length > 0 || !isStored) && !isOwn(span))
+      throw invalid(
+        `Project doesn't contain ${text()} in its restricted uplink subnets. ` +
+          `An administrator can add ${prefix}${formatCidr(subnet)} to restricted.networks.subnets`,
+      );
     if (isRouted(span)) return;
     const gateway = uplinkGateway(uplink.config, subnet.address.family);
     if (gateway === undefined || gateway.prefix > subnet.prefix || !contains(gateway, subnet.address))

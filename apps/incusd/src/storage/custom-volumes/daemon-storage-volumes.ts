@@ -1,4 +1,6 @@
 import { Injectable } from '@nestjs/common';
+import { invalid } from '@incus/base/fault.js';
+import { quote } from '@incus/api/values/go-text.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { LocalStoreOf } from '../../core/store.port.js';
 
@@ -18,6 +20,11 @@ export class DaemonVolumes {
   /** As {@link uses}, but not for a volume of the same name in a different project. */
   isExactly(volume: Named & { readonly project: string }): boolean {
     return volume.project === 'default' && this.uses(volume);
+  }
+
+  /** For whatever reads or writes the content of a volume: these have the images and backups of all projects. @throws Fault `invalid` */
+  refuseUse(volume: Named & { readonly project: string }): void {
+    if (this.isExactly(volume)) throw invalid(`Volume ${quote(volume.name)} is used by Incus itself, as ${this.keyOf(volume) ?? ''}`);
   }
 
   /** The server key that names the volume. Like Incus, this compares pool and name and ignores the project. */

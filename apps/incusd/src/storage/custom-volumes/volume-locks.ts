@@ -14,6 +14,7 @@ import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js'
 import { StoreOf } from '../../core/store.port.js';
 import { nested } from '../core/nested.js';
 import { NewWriters } from './new-writers.js';
+import { DaemonVolumes } from './daemon-storage-volumes.js';
 
 /** With an ID it is a volume that exists. Without one it is only a name. */
 type Locked = Pick<VolumeKey, 'pool' | 'project' | 'type' | 'name'> & Partial<Pick<StorageVolumeRecord, 'id' | 'nodeId'>>;
@@ -49,6 +50,7 @@ export class VolumeLocks {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(Journal) private readonly journal: Journal,
     @Inject(Recovery) private readonly recovery: Recovery,
+    @Inject(DaemonVolumes) readonly daemonVolumes: DaemonVolumes,
   ) {}
 
   run<T>(volume: Locked, work: () => Promise<T>, options: VolumeLockOptions = {}): Promise<T> {

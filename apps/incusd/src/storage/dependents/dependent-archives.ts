@@ -41,10 +41,10 @@ export function describeDependent(
   volume: StorageVolumeRecord,
   withSnapshots: boolean,
 ): DependentBackupConfig {
-  const { config, description, name, driver, status, locations } = getStoragePool(view, memberId, volume.pool);
+  const { description, name, driver, status, locations } = getStoragePool(view, memberId, volume.pool);
   const shown = { ...volume, config: { ...volume.config, dependent: 'true' } };
   return {
-    pool: { config, description, name, driver, used_by: [], status, locations: [...locations] },
+    pool: { config: {}, description, name, driver, used_by: [], status, locations: [...locations] },
     ...describeVolume(view, shown, withSnapshots),
   };
 }

@@ -295,6 +295,7 @@ export class InstanceVolumesService implements InstanceVolumes {
       // As in admission: this member's volume comes before a different member's of the same name.
       return findStorageVolume(view, { ...key, nodeId: this.mounts.memberId(view) }) ?? getStorageVolume(view, key);
     });
+    this.locks.daemonVolumes.refuseUse(volume);
     await this.locks.requireNoNbd(volume, { urgent: 'attach', onlyReads: volume.contentType === 'iso' });
     await this.locks.beforeUse(volume);
     await this.locks.newWriters.admit(volume);

@@ -117,6 +117,7 @@ export class VolumeCopyService {
     const from = snapshot ?? volume;
     const asked = Object.keys(post.config).length > 0 ? post.config : from.config;
     const target: OwnVolume = { pool, project, type: 'custom', name: post.name, nodeId, contentType: volume.contentType };
+    for (const one of [volume, target]) this.locks.daemonVolumes.refuseUse(one);
     const { driver } = this.mounts.usable(pool);
     // Keys of the source that only its own driver has, such as `btrfs.compression`, are left out.
     const known = this.mounts.usable(volume.pool).driver === driver ? asked : knownConfig(driver, target, from.config);

@@ -82,6 +82,7 @@ export class VolumeExportKind implements ExportKind<StorageVolumeRecord> {
   }
 
   private async packNow(volume: StorageVolumeRecord, order: PackOrder): Promise<void> {
+    this.locks.daemonVolumes.refuseUse(volume);
     const pool = this.mounts.usable(volume.pool);
     if (volume.contentType === 'iso') {
       // The file as it was imported, without what fills its last block.

@@ -103,6 +103,7 @@ export class VolumeSinkService {
       return { target, existing: findStorageVolume(view, target) };
     });
     if (existing !== undefined && !post.source.refresh) throw conflict('Volume by that name already exists', coded('name-taken'));
+    this.locks.daemonVolumes.refuseUse(target);
     if (existing !== undefined && existing.contentType !== contentType)
       throw invalid('Source and target volumes have different content types');
     const take = { caller, post, target, move };

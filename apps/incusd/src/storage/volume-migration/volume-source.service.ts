@@ -64,6 +64,7 @@ export class VolumeSourceService {
       if (snapshotName !== undefined && snapshot === undefined) throw notFound('Storage pool volume not found', coded('missing volume'));
       return { volume, snapshot };
     });
+    this.locks.daemonVolumes.refuseUse(sent.volume);
     travelTypes(this.mounts.usable(named.pool), sent.volume.contentType);
     const address = addressOf(named);
     const resources: Record<string, string[]> =

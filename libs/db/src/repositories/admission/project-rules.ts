@@ -153,13 +153,16 @@ function refuseBlocked(view: View, project: string, kind: 'snapshot' | 'backup',
 }
 
 const surroundingsOf = (view: View, project: ProjectRecord): DeviceSurroundings => ({
-  nicRoutesOnHost: (network) => {
-    const row = view.get<{ type: number }>(
-      'SELECT n.type FROM networks n JOIN projects p ON p.id = n.project_id WHERE p.name = ? AND n.name = ?',
-      effectiveProjectOf(project, 'networks'),
+  routedOn: (network) => {
+    const owner = effectiveProjectOf(project, 'networks');
+    const row = view.get<{ type: number; uplink: string | null }>(
+      `SELECT n.type, (SELECT value FROM networks_config WHERE network_id = n.id AND key = 'network') AS uplink
+       FROM networks n JOIN projects p ON p.id = n.project_id WHERE p.name = ? AND n.name = ?`,
+      owner,
       network,
     );
-    return row === undefined || networkTypeOfCode(row.type).nicRoutesOnHost;
+    if (row === undefined || networkTypeOfCode(row.type).nicRoutesOnHost) return network;
+    return owner === project.name ? undefined : (row.uplink ?? network);
   },
   poolConfig: (pool) => poolConfigOf(view, pool),
 });

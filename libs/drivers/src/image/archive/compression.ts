@@ -28,14 +28,27 @@ const ascii =
   (head: Buffer): boolean =>
     head.toString('latin1', offset, offset + text.length) === text;
 
+/** The file says how much memory xz takes, up to 4 GiB. Its highest preset needs 65 MiB. */
+const XZ_MEMORY = '--memlimit-decompress=512MiB';
+
 /** The same formats as stock Incus. `-T0`: archives packed in blocks are unpacked by several threads. */
 const KNOWN: readonly Known[] = [
   // First, because it begins with the name of a file, which may look like any signature.
   { extension: '.tar', content: 'tar', decompressor: undefined, matches: ascii('ustar', 257) },
   { extension: '.tar.bz2', content: 'tar', decompressor: ['bzip2', '-dc'], matches: ascii('BZ') },
   { extension: '.tar.gz', content: 'tar', decompressor: ['gzip', '-dc'], matches: startsWith(0x1f, 0x8b) },
-  { extension: '.tar.xz', content: 'tar', decompressor: ['xz', '-dc', '-T0'], matches: startsWith(0xfd, 0x37, 0x7a, 0x58, 0x5a) },
-  { extension: '.tar.lzma', content: 'tar', decompressor: ['xz', '--format=lzma', '-dc'], matches: startsWith(0x5d, 0x00, 0x00) },
+  {
+    extension: '.tar.xz',
+    content: 'tar',
+    decompressor: ['xz', '-dc', '-T0', XZ_MEMORY],
+    matches: startsWith(0xfd, 0x37, 0x7a, 0x58, 0x5a),
+  },
+  {
+    extension: '.tar.lzma',
+    content: 'tar',
+    decompressor: ['xz', '--format=lzma', '-dc', XZ_MEMORY],
+    matches: startsWith(0x5d, 0x00, 0x00),
+  },
   { extension: '.squashfs', content: 'squashfs', decompressor: undefined, matches: ascii('hsqs') },
   { extension: '.qcow2', content: 'disk', decompressor: undefined, matches: ascii('QFI') },
   { extension: '.vmdk', content: 'disk', decompressor: undefined, matches: ascii('KDMV') },

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { type OvsdbAtom, ovsdbMap, setMembers, type OvsdbRow, type OvsdbValue } from '../../ovsdb/ovsdb-values.js';
 import { changesOf, type KnownRows, rowKey, wantedRow, type WantedRow } from './northbound-rows.js';
-import { ruleRows } from './ovn-acl-rows.js';
+import { portGroups, ruleRows } from './ovn-acl-rows.js';
 import type { OvnNetwork, OvnPort } from './ovn-network.js';
 import { networkRows } from './ovn-network-rows.js';
 import { singlePortRows } from './ovn-port-rows.js';
@@ -166,4 +166,11 @@ test("the port of a different project searches only that project's domain", () =
   rows.apply(networkRows(network([a])));
   rows.apply(singlePortRows(network([guest]), guest));
   expect(rows.apply(networkRows(network([a, guest])))).toBe(0);
+});
+
+test('the port of a different project cannot open what the ACLs of the network close', () => {
+  const guarded = network([], { 'security.acls': 'web' });
+  const opening = port('c', '10.7.0.4', { 'security.acls.default.egress.action': 'allow' });
+  expect(portGroups(guarded, { ...opening, project: 'guest' })).toEqual(portGroups(guarded, a));
+  expect(portGroups(guarded, opening)).not.toEqual(portGroups(guarded, a));
 });

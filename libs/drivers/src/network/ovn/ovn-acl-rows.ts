@@ -26,11 +26,13 @@ export const aclNamesOf = (network: Pick<OvnNetwork, 'config'>, port: Pick<OvnPo
   ...new Set([...listItems(port.config['security.acls']), ...listItems(network.config['security.acls'])]),
 ];
 
-/** The default action, for traffic that matches no rule. */
-function defaultOf(network: Pick<OvnNetwork, 'config'>, port: Pick<OvnPort, 'config'>, direction: AclDirection): string {
+/** The default action, for traffic that matches no rule. A port of a different project cannot open what the network's ACLs close. */
+function defaultOf(network: Pick<OvnNetwork, 'config'>, port: Pick<OvnPort, 'config' | 'project'>, direction: AclDirection): string {
   const setting = (name: string): string => {
     const key = `security.acls.default.${direction}.${name}`;
-    return port.config[key] || (network.config[key] ?? '');
+    const own = port.config[key] ?? '';
+    const isOverruled = own.startsWith('allow') && port.project !== undefined && Boolean(network.config['security.acls']);
+    return own === '' || isOverruled ? (network.config[key] ?? '') : own;
   };
   return `${setting('action') || 'reject'}${isTrue(setting('logged')) ? '_logged' : ''}`;
 }

@@ -24,7 +24,8 @@ const duration: Check = (value) => (durationSeconds(value) === undefined ? `time
 /** The keys of an OVN network, except those that contain a name of the user's choice. */
 export const OVN_RULES: KeyRules = {
   'bridge.external_interfaces': guarded(NEVER, is.optional(externalInterfaces)),
-  'bridge.hwaddr': safe(is.optional(is.isMac)),
+  // The router has this address on the uplink too.
+  'bridge.hwaddr': guarded(NEVER, is.optional(is.isMac)),
   'bridge.mtu': safe(is.optional(is.isMtu)),
   'bridge.multicast_relay': safe(is.optional(is.isBool)),
   'bridge.multicast_snooping': safe(is.optional(is.isBool)),

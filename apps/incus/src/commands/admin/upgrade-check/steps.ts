@@ -115,6 +115,26 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     find: rootRoles,
   },
   {
+    title: 'Lifting restrictions and sharing with an existing user need flags',
+    action: 'Add --allow-root or --existing-user to the scripts that mean it.',
+  },
+  {
+    title: "A tenant's VM writes to host paths only as mapped users",
+    action: 'Map the owner of the files with raw.idmap.',
+    find: ({ instances, projects }) => {
+      const confined = projects.filter(({ config }) => isTrue(config['restricted']) && config['restricted.devices.disk.paths']);
+      const names = new Set(confined.map(({ name }) => name));
+      const vms = instances.filter(({ type, project }) => type === 'virtual-machine' && names.has(project));
+      return disksOf(vms, ({ source = '', readonly }) => source.startsWith('/') && !isTrue(readonly));
+    },
+  },
+  { title: 'Restricted projects need grants for more values', action: 'Give restricted.networks.subnets to tenants with OVN forwards.' },
+  { title: 'The default action of a shared OVN network holds', action: 'Add a rule to the ACL for what a NIC has allowed by default.' },
+  {
+    title: 'The volumes of the daemon cannot be attached or copied',
+    action: 'Remove the disks and backup schedules of these volumes.',
+  },
+  {
     title: 'A disk cannot be mounted through /proc/self',
     action: 'Give the disk a different path.',
     find: ({ instances }) => disksOf(instances, ({ path = '' }) => /^\/*(proc\/+(\d+|self|thread-self|net)|dev\/+fd)\//.test(path)),

@@ -98,7 +98,10 @@ export class VmDisks {
       throw fail(`Missing source path ${quote(source)} for disk ${quote(name)}`, coded('no-source-path'));
     }
     const confined = this.sources.confined(instance, name, device);
-    if (found.isDirectory()) return { share: shareOf([name, device], { source, ...confined, ...ownersOf(instance) }, fail) };
+    // A tenant's root must not write as root of the host: it could leave a set-user-ID file there.
+    const unprivileged = confined === undefined || readonly ? {} : { owners: [] };
+    const directory = { source, ...confined, ...unprivileged, ...ownersOf(instance) };
+    if (found.isDirectory()) return { share: shareOf([name, device], directory, fail) };
     if (!found.isFile() && !found.isBlockDevice()) throw fail('The source must be a directory, a disk image or a block device');
     // A user of the project could replace the file between this check and the start.
     if (confined !== undefined) throw notImplemented('disk images of the host in projects with restricted disk paths');

@@ -23,6 +23,7 @@ import {
 import { readServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { ReceivedImage } from '@incus/drivers/image/packing/image-upload.js';
+import { requireImageServer } from '../../../core/config/outgoing-calls.js';
 import { lockWait } from '../../../core/changes/lock-wait.js';
 import { clock } from '../../../core/clock.js';
 import type { Operation } from '../../../core/operations/operation.js';
@@ -105,7 +106,10 @@ export class ImageDownloads {
 
   /** The image in the actor's project, downloaded if it is not there yet. @throws Fault */
   async obtain(actor: Actor, wanted: WantedImage, operation: Operation | undefined, signal: AbortSignal): Promise<DownloadedImage> {
-    const server = this.servers.at(actor.project, wanted.place);
+    // The update of a cached image has no caller. The project whose launch named the server must still be allowed to reach it.
+    const asking = (wanted.isCacheUpdate === true ? wanted.chargedTo : undefined) ?? actor.project;
+    if (asking !== actor.project) this.store.readNow((view) => requireImageServer(view, actor.project, wanted.place.server));
+    const server = this.servers.at(asking, wanted.place);
     // Registries limit the number of requests, and a launch should not depend on them.
     const early = wanted.place.protocol === 'oci' ? await this.cached(actor, wanted) : undefined;
     if (early !== undefined) return early;

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { roomForFiles } from '@incus/db/repositories/admission/stored-files.js';
-import { getProject, insertProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { getProject, insertProject, updateProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { archive, ImagesSlice, METADATA, sha256, unified } from '../../../../../../test/fixtures/images-slice.js';
 import { StreamTree } from '../../../../../../test/fixtures/stream-server.js';
 import { until } from '../../../../../../test/fixtures/until.js';
@@ -162,6 +162,16 @@ describe('what a launch caches in default', () => {
     mirror.offer({ '20240101': { metadata: B } });
     await copy('default', mirrored());
     expect(room()).toBe(2 * A.length + 1);
+  });
+
+  test('is updated only from a server that this project may still use', async () => {
+    await limit(2 * A.length);
+    await publish(A);
+    await launch('limited', official());
+    await publish(B);
+    const config = { 'features.images': 'false', restricted: 'true', 'restricted.images.servers': 'images.example.org' };
+    await slice.store.transaction((tx) => updateProject(tx, getProject(tx, 'limited').id, { description: '', config }));
+    expect(await refresh(A)).toContain('restricted.images.servers');
   });
 
   test('counts there after an update too, and is deleted if the update does not fit', async () => {

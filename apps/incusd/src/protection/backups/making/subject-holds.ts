@@ -27,6 +27,7 @@ export class SubjectHolds {
   locked<T>(subjects: readonly Subject[], isInstanceLocked: boolean, work: () => Promise<T>): Promise<T> {
     const instance = subjects.find((one) => one.kind === 'instance')?.instance;
     const volumes = subjects.flatMap((one) => (one.kind === 'volume' && !hasDisk(one) ? [one.volume] : []));
+    for (const volume of volumes) this.volumeLocks.daemonVolumes.refuseUse(volume);
     // An export can keep a volume for hours, and the instance must not wait that long.
     const locked = (): Promise<T> => this.volumeLocks.runAll(volumes, work, instance === undefined ? {} : { timeoutMs: LOCK_TIMEOUT_MS });
     return instance === undefined || isInstanceLocked ? locked() : this.instances.exclusive(instance, locked);
