@@ -228,17 +228,18 @@ describe('the setting opens no more than is needed', () => {
     expect(server.answersLan(RELAY)).toBe(true);
   });
 
-  test('doctor says that a port with NAT is open after a deny of the host port, and closed after one of the guest port', () => {
+  test('a port with NAT closes after a deny of the host port, and after one of the guest port', async () => {
     const published = `${SERVER}:8082`;
     server.host.ok('ufw prepend deny 8082/tcp');
-    expect(server.answersLan(published)).toBe(true);
-    expect(server.doctor().detail).toContain('still reach 8082/tcp through NAT');
+    await until(() => !server.answersLan(published), 20_000, 'the port to close');
+    expect(server.doctor().detail).toContain('drops port 8082/tcp');
 
     const [address] = server.daemon.ok(['list', 'web', '-f', 'csv', '-c', '4']).split(' ');
     const rule = `deny to ${address} port 80 proto tcp`;
     server.host.ok(`ufw delete deny 8082/tcp; ufw route prepend ${rule}`);
+    await until(() => server.host.ok('nft list table inet incus').includes('dport 8082 dnat'), 20_000, 'the NAT to return');
     expect(server.answersLan(published)).toBe(false);
-    expect(server.doctor().detail).toMatch(/drops port 8082\/tcp of instance "web"(?!, but)/);
+    expect(server.doctor().detail).toContain('drops port 8082/tcp of instance "web"');
     server.host.ok(`ufw route delete ${rule}`);
   });
 

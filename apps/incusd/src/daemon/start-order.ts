@@ -72,6 +72,8 @@ import { ERRORS } from '../networks/bgp/bgp-message.js';
 import { BgpSpeaker } from '../networks/bgp/bgp-speaker.js';
 import { DnsServer } from '../networks/dns/dns-server.js';
 import { InstanceNeeds } from '../instances/ports/instance-needs.js';
+import { PortNatReconciler } from '../instances/update/port-nat.reconciler.js';
+import { ClosedGuestsReconciler } from '../networks/nics/closed-guests.reconciler.js';
 import { FirewallsReconciler } from '../networks/reconcile/firewalls.reconciler.js';
 import { PolicyUpgrade } from '../stacks/policy-upgrade.js';
 import { MetricsAddressReconciler } from '../monitoring/metrics/metrics-address.reconciler.js';
@@ -284,11 +286,13 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(HostWatchdog),
     nest.get(VolumeSurrender),
     nest.get(ReplicasReconciler),
+    nest.get(ClosedGuestsReconciler),
     nest.get(InstanceAclsReconciler),
     nest.get(EgressReconciler),
     nest.get(NicMtusReconciler),
     // It starts the reconciler of other firewalls, which stops below: at a shutdown those firewalls may stop before the guests.
     nest.get(InstanceNeeds),
+    nest.get(PortNatReconciler),
     nest.get(DescriptionKeeper),
     nest.get(GuestApiListener),
     nest.get(MachineApi),

@@ -21,6 +21,7 @@ import { NetworksModule } from '../networks/networks.module.js';
 import { OperationsModule } from '../core/operations/operations.module.js';
 import { ProfileUsers } from './core/profile-users.port.js';
 import { StorageModule } from '../storage/storage.module.js';
+import { PortNatReconciler } from './update/port-nat.reconciler.js';
 import { InstanceAclsReconciler } from './update/instance-acls.reconciler.js';
 import { GuestImportService } from './imports/guest-import.service.js';
 import { GuestPlanner } from './imports/guest-planner.js';
@@ -283,6 +284,7 @@ import { UpdateGates } from './ports/update-gates.js';
   ],
   providers: [
     EgressReconciler,
+    PortNatReconciler,
     EgressService,
     RefusalRecords,
     OwnGateway,

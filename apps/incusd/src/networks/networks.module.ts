@@ -57,6 +57,8 @@ import { NetworkUpdateService } from './lifecycle/network-update.service.js';
 import { OverlayRepair } from './ovn/overlay-repair.js';
 import { StandaloneNetworks } from './lifecycle/standalone-networks.service.js';
 import { NetworkNics } from './core/network-nics.js';
+import { ClosedGuestsReconciler } from './nics/closed-guests.reconciler.js';
+import { NicFirewall } from './nics/nic-firewall.js';
 import { NicAttachments } from './nics/nic-attachments.service.js';
 import { UnmanagedInterfaces } from './listing/unmanaged-interfaces.js';
 import { StoredNetworks } from './ovn/stored-networks.js';
@@ -175,6 +177,8 @@ export const networkDriversProvider = {
     StandaloneNetworks,
     NetworkNics,
     NicAttachments,
+    NicFirewall,
+    ClosedGuestsReconciler,
     MeshEndpointReconciler,
     MeshPortsReconciler,
     MeshTargetsReconciler,
@@ -195,6 +199,7 @@ export const networkDriversProvider = {
     NetworkNeeds,
     OverlayReconciler,
     NetworksReconciler,
+    ClosedGuestsReconciler,
     NicAttachments,
     NetworkCreateService,
     NetworkUpdateService,

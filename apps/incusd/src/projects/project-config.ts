@@ -19,6 +19,7 @@ import {
 import type { ProjectFeature } from '@incus/db/repositories/projects/projects.repository.js';
 import { compressionError } from '@incus/drivers/image/packing/image-pack.js';
 import { isMacPattern } from '@incus/api/values/mac-pattern.js';
+import { REACH_KEY, reachError, SPOOFING_KEY } from '@incus/api/projects/project-reach.js';
 import { PROJECT_REFERENCES } from '@incus/api/projects/project-references.js';
 import { badValue, unknownKey } from '@incus/api/values/key-remedies.js';
 import { domainsError, GRANTS_KEY } from '@incus/api/ingress/domains.js';
@@ -96,6 +97,8 @@ const RESTRICTIONS: Readonly<Record<string, Check>> = {
   [GRANTS_KEY]: optional(domainsError),
   'restricted.networks.mesh.listeners': optional(listOf(isNetwork)),
   'restricted.networks.mesh.subnets': optional(listOf(isNetwork)),
+  [REACH_KEY]: reachError,
+  [SPOOFING_KEY]: blockOr(),
   'restricted.networks.zones': anything,
   'restricted.snapshots': blockOr(),
 };

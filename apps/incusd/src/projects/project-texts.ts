@@ -90,6 +90,11 @@ export const PROJECT_TEXTS: KeyTexts = {
   'restricted.networks.mesh.subnets': [
     "Subnets from which the project's own mesh networks get their addresses, separated by commas. Without one it cannot create any.",
   ],
+  'restricted.networks.reach': [
+    'Addresses and subnets of the host, the LAN or other projects that its [guests and downloads may reach](../networks/closed-projects.md), each with an optional `:PORT`, separated by commas; or `all`.',
+    'none',
+  ],
+  'restricted.networks.spoofing': ['`allow` lets its guests send from MAC and IP addresses other than their own.', '`block`'],
   'restricted.networks.integrations': ['Network integrations that may be used, separated by commas.', 'all'],
   'restricted.networks.subnets': [
     'Subnets as `NETWORK:CIDR`, separated by commas. The routes of NICs on a bridge must lie in them. So must, under the name of the uplink, the external addresses of OVN networks and the routes of NICs on a shared OVN network.',

@@ -35,7 +35,7 @@ export const overQuota = (project: string, { key, used, limit, needed = 'LIMIT' 
   );
 
 /** Restrictions whose value is a list. Setting one would drop its other entries. */
-const LISTS = /\.(access|domains|groups|paths|repositories|servers|subnets|uplinks|zones|integrations|uid|gid)$/;
+const LISTS = /\.(access|domains|groups|paths|reach|repositories|servers|subnets|uplinks|zones|integrations|uid|gid)$/;
 
 /** Lifting any other restriction lets the project reach into the host or its networks. */
 const HARMLESS = /^restricted\.(backups|snapshots|cluster\.target)$/;

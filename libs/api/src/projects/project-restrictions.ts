@@ -311,7 +311,7 @@ export const limitsImageServers = (restrictions: ConfigMap): boolean =>
 export const unverifiedDownloadsAllowed = (restrictions: ConfigMap): boolean =>
   !isRestrictedProject(restrictions) || (restrictions[IMAGE_SERVERS] ?? '') !== '';
 
-const IMAGE_SERVERS = 'restricted.images.servers';
+export const IMAGE_SERVERS = 'restricted.images.servers';
 
 /** The cluster groups that a project may use. Undefined: all. */
 export const allowedGroups = (restrictions: ConfigMap): readonly string[] | undefined =>

@@ -1,8 +1,9 @@
 import { Agent, request as httpRequest, type ClientRequest, type IncomingMessage, type RequestOptions } from 'node:http';
 import { Agent as TlsAgent, request as httpsRequest } from 'node:https';
 import { X509Certificate } from 'node:crypto';
+import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
-import { connect as tcpConnect, type Socket } from 'node:net';
+import { connect as tcpConnect, type Socket, type TcpSocketConnectOpts } from 'node:net';
 import { pipeline, type Duplex, type Readable } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
 import { connect as tlsConnect, createSecureContext, type ConnectionOptions, type SecureContext, type TLSSocket } from 'node:tls';
@@ -31,6 +32,8 @@ export interface WebOptions {
   readonly env?: Env;
   /** Called before each request and connection, also after a redirect. What it throws reaches the caller unchanged. */
   readonly admit?: (url: URL) => void;
+  /** As `admit`, with each address of the host. Only those addresses are dialled, unless a proxy resolves the name again. */
+  readonly admitAddress?: (url: URL, address: string, port: number) => void;
 }
 
 export interface WebRequest {
@@ -39,6 +42,9 @@ export interface WebRequest {
   readonly body?: string | Uint8Array | Readable;
   readonly signal?: AbortSignal | undefined;
 }
+
+type Dialling = Pick<TcpSocketConnectOpts, 'lookup' | 'autoSelectFamily'>;
+type Admitted = WebRequest & { readonly dialling: Dialling };
 
 const SILENCE_MS = 30_000;
 const REDIRECTS_MAX = 10;
@@ -73,8 +79,9 @@ export class WebClient {
     const url = webUrl(address);
     this.options.admit?.(url);
     const method = request.method ?? 'GET';
+    const dialling = await this.admitted(url);
     try {
-      return await this.send(url, method, request);
+      return await this.send(url, method, { ...request, dialling });
     } catch (error) {
       if (request.signal?.aborted === true) throw error;
       const verb = method.charAt(0) + method.slice(1).toLowerCase();
@@ -103,14 +110,25 @@ export class WebClient {
   async connect(address: string, signal: AbortSignal): Promise<Duplex> {
     const url = webUrl(address);
     this.options.admit?.(url);
+    const dialling = await this.admitted(url);
     const proxy = proxyFor(url, this.proxies);
     if (proxy !== undefined) return this.tunnel(proxy, url, signal);
-    const socket = tcpConnect({ host: hostOf(url), port: portOf(url), signal });
+    const socket = tcpConnect({ host: hostOf(url), port: portOf(url), signal, ...dialling });
     await once(socket, 'connect');
     return socket;
   }
 
-  private async send(url: URL, method: string, request: WebRequest): Promise<IncomingMessage> {
+  /** A name that does not resolve here is left to the proxy, or fails with that error when it is dialled. */
+  private async admitted(url: URL): Promise<Dialling> {
+    const { admitAddress } = this.options;
+    if (admitAddress === undefined) return {};
+    const found = await lookup(hostOf(url), { all: true }).catch((error: NodeJS.ErrnoException) => error);
+    if (!Array.isArray(found)) return { lookup: (_host, _options, done) => process.nextTick(done, found, []) };
+    for (const { address } of found) admitAddress(url, address, portOf(url));
+    return { autoSelectFamily: true, lookup: (_host, _options, done) => process.nextTick(done, null, found) };
+  }
+
+  private async send(url: URL, method: string, request: Admitted): Promise<IncomingMessage> {
     const call = await this.begin(url, method, request);
     try {
       return await this.finish(call, request.body);
@@ -122,10 +140,10 @@ export class WebClient {
     }
   }
 
-  private async begin(url: URL, method: string, request: WebRequest): Promise<ClientRequest> {
+  private async begin(url: URL, method: string, request: Admitted): Promise<ClientRequest> {
     const proxy = proxyFor(url, this.proxies);
     const headers = { ...this.commonHeaders(url), ...request.headers, ...lengthOf(request.body) };
-    const agent = this.options.reusesConnections === true && this.agentFor(url, proxy);
+    const agent = this.options.reusesConnections === true && this.options.admitAddress === undefined && this.agentFor(url, proxy);
     const direct = {
       method,
       headers,
@@ -136,13 +154,13 @@ export class WebClient {
       path: url.pathname + url.search,
     };
     if (url.protocol === 'http:') {
-      if (proxy === undefined) return httpRequest(direct);
+      if (proxy === undefined) return httpRequest({ ...direct, ...request.dialling });
       return this.askProxy(proxy, { ...direct, path: withoutLogin(url) }, headers);
     }
     if (agent !== false) return httpsRequest(direct);
     const tunnel = proxy === undefined ? undefined : await this.tunnel(proxy, url, request.signal);
     // Any agent, also `false`, would make the connection by itself.
-    const call = httpsRequest({ ...direct, agent: undefined, createConnection: () => this.secure(url, tunnel) });
+    const call = httpsRequest({ ...direct, agent: undefined, createConnection: () => this.secure(url, tunnel, request.dialling) });
     call.once('error', () => tunnel?.destroy());
     return call;
   }
@@ -185,11 +203,11 @@ export class WebClient {
   }
 
   /** Destroys the connection before anything is sent on it unless the server is one that we trust. */
-  private secure(url: URL, tunnel: Duplex | undefined): TLSSocket {
+  private secure(url: URL, tunnel: Duplex | undefined, dialling: Dialling = {}): TLSSocket {
     const { pinned } = this;
     const host = hostOf(url);
     const options: ConnectionOptions = {
-      ...(tunnel === undefined ? { host, port: portOf(url) } : { socket: tunnel as Socket }),
+      ...(tunnel === undefined ? { host, port: portOf(url), ...dialling } : { socket: tunnel as Socket }),
       servername: serverNameOf(host),
       host,
       secureContext: this.trust(),

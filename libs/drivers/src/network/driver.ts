@@ -65,6 +65,8 @@ export interface NicReservation {
    * in the configuration, the driver picks one and keeps it.
    */
   readonly pin?: readonly (4 | 6)[];
+  /** It gets no fixed address that a guest of a different project has. */
+  readonly isGuarded?: boolean;
   /** For an instance that is being created: fixed addresses that another NIC has stay with that NIC. */
   readonly yields?: boolean;
   /** Names the NIC's port in OVN. It stays the same when the instance is renamed. */
@@ -129,6 +131,8 @@ export interface NetworkDriver {
   applyAcls?(network: NetworkSpec): Promise<boolean>;
   /** What the host lacks of a network that was applied, as sentences. {@link converge} repairs it. Firewall rules are not compared. */
   faults?(network: NetworkName & Pick<NetworkSpec, 'config'>): Promise<string[]>;
+  /** From now on, the network's guests reach nothing beyond it while the host's firewall is flushed. It never rejects. */
+  failClosed?(network: NetworkSpec): Promise<void>;
   /** Why DHCP has no IPv4 address for this NIC, with the next step. Not needed if a start fails without one. */
   addressLack?(network: NetworkSpec, nic: NicReservation): Promise<string | undefined>;
   /** The addresses at which the host reaches this NIC and nothing else. Not needed with `portsInDatabase`. */

@@ -18,6 +18,11 @@ export interface Configured {
 /** Finds the uses of one setting, and names each for an error message. */
 type Uses = (object: Configured) => readonly string[];
 
+const key =
+  (name: string): Uses =>
+  ({ config }) =>
+    config[name] ? [name] : [];
+
 export interface NewerLists<Feature extends string> {
   readonly settings: readonly (readonly [uses: Uses, schema: number])[];
   readonly features: Readonly<Record<Feature, number>>;
@@ -36,6 +41,8 @@ const verifiedTargets: Uses = ({ config }) => Object.keys(config).filter((key) =
 export const NEWER_SETTINGS: NewerLists<NewerFeature>['settings'] = [
   [routesWithoutPassword, 27],
   [verifiedTargets, 27],
+  [key('ipv4.nat.inbound'), 27],
+  [key('ipv6.nat.inbound'), 27],
 ];
 
 /** Tables, roles, restrictions and certification rules: the code that uses one asks the gate by this name. */

@@ -3,7 +3,7 @@ import { invalid } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import type { SharesPost } from '@incus/api/access/sharing.js';
 import { isRootDisk } from '@incus/api/devices/devices.js';
-import { networkAllowed, poolAllowed } from '@incus/api/projects/project-restrictions.js';
+import { listed, networkAllowed, poolAllowed } from '@incus/api/projects/project-restrictions.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { parseByteSize } from '@incus/api/values/units.js';
@@ -11,8 +11,10 @@ import { hasNetwork } from '@incus/db/repositories/networks/networks.repository.
 import { getProfileDefinition, profileExists, profileUserIds } from '@incus/db/repositories/projects/profiles.repository.js';
 import { storagePoolNames } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import type { View } from '@incus/db/store/store.js';
+import { SUBNETS_KEY } from '@incus/drivers/network/mesh/mesh-rules.js';
 import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { ignoredSizesText, unheldQuota } from '../../storage/pools/enforced-sizes.js';
+import { OWN_NETWORK } from './share-networks.js';
 
 export const PROFILE = 'default';
 
@@ -27,6 +29,8 @@ export interface ProfilePlan {
   readonly before: ProfileContent;
   readonly after: ProfileContent;
   readonly notes: readonly string[];
+  /** The project needs {@link OWN_NETWORK} first. */
+  readonly addsNetwork: boolean;
 }
 
 type Device = readonly [name: string, options: ConfigMap];
@@ -46,6 +50,8 @@ export function planProfile(view: View, post: SharesPost, project: ConfigMap): P
   return {
     before,
     after: { config: { ...defaultLimits(project), ...before.config }, devices: { ...before.devices, ...devices } },
+    addsNetwork:
+      isTrue(project['features.networks']) && nic?.[1]['network'] === OWN_NETWORK && !hasNetwork(view, post.project, OWN_NETWORK),
     notes: nic ? [] : ['The default profile gets no NIC, because no managed network was found for it'],
   };
 }
@@ -66,7 +72,7 @@ function keepUsed({ pool, network }: SharesPost, profile: ProfileContent): Profi
     throw invalid('Instances use the default profile, so its pool and network stay. Change them with "incus profile edit"');
   const lacks = [...(root ? [] : ['root disk']), ...(nic ? [] : ['NIC'])];
   const notes = lacks.map((what) => `The default profile has no ${what}. It stays so, because instances use it`);
-  return { before: profile, after: profile, notes };
+  return { before: profile, after: profile, notes, addsNetwork: false };
 }
 
 function plannedRoot(view: View, post: SharesPost, project: ConfigMap, profile: ProfileContent, model: ProfileContent): Device {
@@ -83,8 +89,11 @@ function plannedNic(view: View, post: SharesPost, project: ConfigMap, profile: P
   const present = nicOf(profile);
   if (present !== undefined && post.network === '') return present;
   const home = isTrue(project['features.networks']) ? post.project : DEFAULT_PROJECT;
-  const network = post.network || (nicOf(model)?.[1]['network'] ?? '');
-  if (hasNetwork(view, home, network) && networkAllowed(project, network, true))
+  const canHaveOwn = home === post.project && listed(project, SUBNETS_KEY).length > 0;
+  const usual = nicOf(model)?.[1]['network'] ?? '';
+  const network = post.network || (canHaveOwn && !hasNetwork(view, home, usual) ? OWN_NETWORK : usual);
+  const exists = hasNetwork(view, home, network) || (canHaveOwn && network === OWN_NETWORK);
+  if (exists && networkAllowed(project, network, true))
     return [present?.[0] ?? 'eth0', { type: 'nic', name: 'eth0', ...present?.[1], network }];
   if (post.network !== '') throw invalid(`The project has no managed network ${quote(network)} that it may use`, coded('missing network'));
   return undefined;

@@ -1,5 +1,6 @@
 /** The keys that a shared project gets, and what in it stands against them. */
 import { Fault, invalid } from '@incus/base/fault.js';
+import type { SharesPost } from '@incus/api/access/sharing.js';
 import { waysToRoot } from '@incus/api/projects/ways-to-root.js';
 import { checkNewLimits, type CountedInstance, type ProjectContents } from '@incus/api/projects/project-limits.js';
 import { checkRestrictions, isRestrictedProject, listed, PROXIES } from '@incus/api/projects/project-restrictions.js';
@@ -16,6 +17,7 @@ import type { View } from '@incus/db/store/store.js';
 import { isMeantToRun } from '../../instances/core/meant-to-run.js';
 import { checkProjectConfig, withInitialFeatures } from '../../projects/project-config.js';
 import { withoutEmpty } from '../../projects/stacks/differences.js';
+import { networkKeys } from './share-networks.js';
 
 const REPOSITORIES = 'restricted.backups.repositories';
 const GROUPS = 'restricted.cluster.groups';
@@ -32,10 +34,12 @@ export interface ProjectChange {
 }
 
 /** @param project Undefined for a new one. @throws Fault `invalid`, `not-found` */
-export function planProject(view: View, project: ProjectRecord | undefined, asked: ConfigMap): ProjectChange {
+export function planProject(view: View, project: ProjectRecord | undefined, post: SharesPost): ProjectChange {
+  const asked = post.config;
   if (!isTrue(asked['restricted'] ?? 'true')) throw invalid('A shared project is always restricted. Leave out the key "restricted"');
   const before = project?.config ?? withInitialFeatures({});
-  const config = withoutEmpty({ ...defaultsOf(view, project), ...before, ...asked, ...noDiskQuota(asked), restricted: 'true' });
+  const defaults = { ...defaultsOf(view, project), ...networkKeys(view, project, post) };
+  const config = withoutEmpty({ ...defaults, ...before, ...asked, ...noDiskQuota(asked), restricted: 'true' });
   const changed = Object.keys({ ...before, ...config }).filter((key) => before[key] !== config[key]);
   if (!isTrue(config['features.profiles'])) throw invalid('A shared project needs profiles of its own: features.profiles=true');
   validateChanges(config, before, (keys) => checkProjectConfig(keys, storagePoolNames(view)));
@@ -103,7 +107,6 @@ export function projectNotes(config: ConfigMap): string[] {
   const notes = {
     'restricted.ingress.domains': 'The project has no domain, so it can have no routes',
     [REPOSITORIES]: 'The project has no backup repository, so it can schedule no backups',
-    'restricted.images.servers': 'Without restricted.images.servers, the colleague can make the server fetch images from any address',
   };
   const lacks = Object.entries(notes).flatMap(([key, note]) => (config[key] ? [] : note));
   return unlimited.length === 0 ? lacks : [`The project has no quota in ${unlimited.join(', ')}`, ...lacks];

@@ -4,6 +4,7 @@ import { ALLOW_ROOT, type AuthGroup } from '@incus/api/access/auth-group.js';
 import type { SharesPost } from '@incus/api/access/sharing.js';
 import { hasStatus } from '@incus/client/api-error.js';
 import { addColleague } from '@incus/db/repositories/access/auth-colleagues.repository.js';
+import { hasNetwork } from '@incus/db/repositories/networks/networks.repository.js';
 import { getProfileDefinition, profileExists } from '@incus/db/repositories/projects/profiles.repository.js';
 import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -12,6 +13,7 @@ import { StoreOf } from '../../core/store.port.js';
 import type { Workflow, WorkflowKind } from '../../core/workflows/workflow-kind.js';
 import { Workflows } from '../../core/workflows/workflows.js';
 import { type Run, StackOperations } from '../../projects/stacks/stack-operations.js';
+import { OWN_NETWORK, ownNetworkConfig } from './share-networks.js';
 import { planShare, type ShareChanges } from './share-planner.js';
 import { PROFILE, type ProfileContent } from './share-profile.js';
 import { isGranted, ownGroupOf, sharedRole, type Sharing } from './share-role.js';
@@ -33,6 +35,7 @@ export class ShareWorkflow {
     steps: [
       { name: 'plan', isPreparation: true, do: (workflow, post) => this.plan(workflow, post) },
       { name: 'project', do: (workflow) => this.setKeys(workflow), undo: (workflow) => this.undoKeys(workflow) },
+      { name: 'network', do: (workflow) => this.addNetwork(workflow), undo: (workflow) => this.undoNetwork(workflow) },
       { name: 'profile', do: (workflow) => this.setProfile(workflow), undo: (workflow) => this.undoProfile(workflow) },
       { name: 'role', do: (workflow) => this.grant(workflow), undo: (workflow) => this.keepGranted(workflow) },
     ],
@@ -51,7 +54,7 @@ export class ShareWorkflow {
       // A new project has no ID to hold, and each run is short.
       objects: () => [{ type: 'sharing', id: 0 }],
       onWait: () => run.progress('Wait until a different project is shared'),
-      state: { project: post.project, name: post.name, keys: null, profile: null, addsRole: false },
+      state: { project: post.project, name: post.name, keys: null, profile: null, addsNetwork: false, addsRole: false },
       context: run,
       request: post,
     });
@@ -86,6 +89,16 @@ export class ShareWorkflow {
     return 'The changes were undone';
   }
 
+  private async addNetwork({ state: { project, addsNetwork }, context }: Running): Promise<void> {
+    const body = { name: OWN_NETWORK, type: 'mesh', config: this.store.readNow(ownNetworkConfig) };
+    if (addsNetwork) await context.steps.send('POST', link(project, 'networks'), { body });
+  }
+
+  private async undoNetwork({ state: { project, addsNetwork }, context }: Running): Promise<void> {
+    if (addsNetwork && this.store.readNow((view) => hasNetwork(view, project, OWN_NETWORK)))
+      await context.finalSteps.send('DELETE', link(project, 'networks', OWN_NETWORK));
+  }
+
   private async setProfile({ state: { project, profile }, context }: Running): Promise<void> {
     if (profile !== null) await putProfile(context, project, profile.after);
   }
@@ -117,7 +130,7 @@ export class ShareWorkflow {
   /** An undo would lift the restrictions of a project that the colleague has. */
   private async keepGranted(workflow: Running): Promise<string | undefined> {
     if (!(await this.makeColleague(workflow))) return undefined;
-    await workflow.save({ keys: null, profile: null });
+    await workflow.save({ keys: null, profile: null, addsNetwork: false });
     return `The project is shared. For a link, run: incus auth login-link user/${workflow.state.name}`;
   }
 

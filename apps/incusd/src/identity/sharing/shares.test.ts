@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import type { AuthLogin, AuthLoginLink } from '@incus/api/access/auth-login.js';
 import type { AuthClientToken, AuthRecoveryCodes, SharePlan, SharesPost } from '@incus/api/access/sharing.js';
+import type { Profile } from '@incus/api/projects/profile.js';
 import type { Project } from '@incus/api/projects/project.js';
 import { findInstance, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
 import { listWorkflows } from '@incus/db/repositories/workflows/workflows.repository.js';
@@ -214,7 +215,7 @@ test('a client has the roles of its colleague, and every way in ends with the la
 });
 
 test.each<[string, 'DELETE' | 'PUT', string, object | undefined]>([
-  ['the project is deleted', 'DELETE', '/1.0/projects/NAME', undefined],
+  ['the project is deleted', 'DELETE', '/1.0/projects/NAME?force=1', undefined],
   ['the project is taken back from a user with other roles', 'DELETE', `${SHARES}/NAME?project=NAME`, undefined],
   ['the role is removed from the group', 'PUT', '/1.0/x-auth/groups/NAME', { roles: [] }],
 ])('every way in ends when %s', async (_case, method, url, body) => {
@@ -282,4 +283,23 @@ test.each([
   slice = await DaemonSlice.start(slice.dir);
   await until(() => slice.store.readNow(listWorkflows).length === 0, 30_000, 'the recovery');
   expect([await statusOf('/1.0/projects/crash'), await statusOf('/1.0/x-auth/groups/gil')]).toEqual([status, status]);
+});
+
+test('each new share gets a network and subnets of its own, unless it is told a network', async () => {
+  const nicOf = async (project: string): Promise<unknown> =>
+    (await slice.ok<Profile>('GET', `/1.0/profiles/default?project=${project}`)).devices['eth0']?.['network'];
+  const subnetsOf = async (project: string): Promise<string | undefined> =>
+    (await slice.ok<Project>('GET', `/1.0/projects/${project}`)).config['restricted.networks.mesh.subnets'];
+  await slice.ok('POST', '/1.0/projects', { name: 'unused' });
+  for (const project of ['fresh', 'unused']) {
+    await share(project, `of-${project}`);
+    expect(await nicOf(project)).toBe('private');
+    expect(await slice.ok('GET', `/1.0/networks?project=${project}`)).toEqual(['/1.0/networks/private']);
+  }
+  expect(await subnetsOf('fresh')).not.toBe(await subnetsOf('unused'));
+
+  await slice.ok('POST', '/1.0/networks', { name: 'common', type: 'bridge' });
+  await done(slice.ask('POST', SHARES, { project: 'beside', name: 'of-beside', network: 'common' }));
+  expect([await nicOf('beside'), await subnetsOf('beside')]).toEqual(['common', undefined]);
+  expect(await configOf('beside')).toMatchObject({ 'restricted.networks.access': 'common' });
 });

@@ -3,9 +3,10 @@ import { messageOf } from '@incus/base/fault.js';
 import { within } from '@incus/base/within.js';
 import { listItems } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { listFilteredInstances } from '@incus/db/repositories/networks/nic-filters.repository.js';
+import { anyNetworkHasAcls, listFilteredInstances } from '@incus/db/repositories/networks/nic-filters.repository.js';
 import { findNetworkAcl } from '@incus/db/repositories/networks/network-acls.repository.js';
-import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
+import { effectiveProject, listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Commit, Store } from '@incus/db/store/store.js';
 import { SERVER_KEYS } from '@incus/drivers/network/config/bridge-settings.js';
 import { wantsFilter } from '@incus/drivers/network/firewall/nic-filter.js';
@@ -14,6 +15,7 @@ import { type AppliedObject, type ApplyFailure, ApplyFailures } from '../../core
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { Log } from '../../core/log.js';
 import type { AclEnforcer } from '../../networks/acls/acl-enforcer.js';
+import { isRelay } from '../../networks/nics/relay-acls.js';
 import { devicesOfType } from '../core/device-selectors.js';
 import { LiveUpdate } from './live-update.service.js';
 import { StoreOf } from '../../core/store.port.js';
@@ -25,7 +27,7 @@ import { LOCK_TIMEOUT_MS } from '../../core/changes/lock-wait.js';
 const RETRY_MS = 10_000;
 
 /**
- * Applies the ACLs of the database to the NICs of running instances: after each change, and at the start of the
+ * Applies ACLs and the restrictions of projects to the NICs of running instances: after each change, and at the start of the
  * daemon. The start includes NICs without ACLs, because the firewall may have been emptied while the daemon was stopped.
  */
 @Injectable()
@@ -89,11 +91,7 @@ export class InstanceAclsReconciler implements AclEnforcer {
       if (after === undefined) this.changedAt.delete(Number(before?.['id']));
       else this.changedAt.set(Number(after['id']), revision);
     }
-    // The rules name the DHCP and DNS servers of a bridge.
-    const hasNewServers = changes.some(
-      ({ table, before, after }) => table === 'networks_config' && SERVER_KEYS.has(String((after ?? before)?.['key'])),
-    );
-    if (ofAcls.length > 0 || hasNewServers) return this.reconcileInBackground();
+    if (ofAcls.length > 0 || changes.some(changesRules)) return this.reconcileInBackground();
     // A NIC that is hot-plugged into a mesh network gets its addresses only with the commit.
     const addressed = new Set(changes.flatMap(({ table, after }) => (table === 'mesh_ports' ? Number(after?.['instance_id']) : [])));
     for (const id of addressed)
@@ -108,13 +106,22 @@ export class InstanceAclsReconciler implements AclEnforcer {
 
   /** @param only The ID of the one instance to look at. */
   private concerned(only?: number): InstanceRecord[] {
-    return this.store
-      .readNow((view) =>
-        listFilteredInstances(view, this.thisMember.id, only)
-          .filter((id) => this.runtime.isActive(id))
-          .flatMap((id) => findInstanceById(view, id) ?? []),
-      )
-      .filter(isFiltered);
+    const active = only === undefined ? this.runtime.activeIds() : [only];
+    return this.store.readNow((view) => {
+      const filtered = new Set(listFilteredInstances(view, this.thisMember.id, only));
+      const restricted = new Set(listProjects(view).flatMap(({ name, config }) => (isRestrictedProject(config) ? name : [])));
+      const hasNetworkAcls = anyNetworkHasAcls(view);
+      const hasRules = (id: number): boolean => this.runtime.applied(id)?.nics.some(({ rules }) => rules !== undefined) === true;
+      const isConcerned = (instance: InstanceRecord): boolean =>
+        (filtered.has(instance.id) && isFiltered(instance)) ||
+        (restricted.has(instance.project) && devicesOfType(instance.expandedDevices, 'nic').length > 0) ||
+        (hasNetworkAcls && Object.values(instance.expandedDevices).some(isRelay)) ||
+        hasRules(instance.id);
+      const candidates = restricted.size > 0 || hasNetworkAcls ? active : active.filter((id) => filtered.has(id) || hasRules(id));
+      return candidates
+        .flatMap((id) => findInstanceById(view, id) ?? [])
+        .filter((instance) => instance.nodeId === this.thisMember.id && isConcerned(instance));
+    });
   }
 
   private reconcileInBackground(): void {
@@ -172,6 +179,13 @@ export class InstanceAclsReconciler implements AclEnforcer {
     );
     return Math.max(this.gapAt, ...acls.map(({ id }) => this.changedAt.get(id) ?? 0));
   }
+}
+
+/** Whether the rules of NICs are made from this row, apart from ACLs. Those of relays have the addresses of address sets. */
+function changesRules({ table, before, after }: Commit['changes'][number]): boolean {
+  const key = String((after ?? before)?.['key']);
+  if (table === 'networks_config') return SERVER_KEYS.has(key) || key.startsWith('security.acls');
+  return table === 'networks_address_sets' || (table === 'projects_config' && /^restricted($|\.networks\.)/.test(key));
 }
 
 const objectOf = ({ project, name }: InstanceRecord): AppliedObject => ({ type: 'instance', project, name });

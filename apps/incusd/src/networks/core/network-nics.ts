@@ -9,6 +9,8 @@ import { StoreOf } from '../../core/store.port.js';
 import { networkFinder, nicsOn } from './network-devices.js';
 import { withoutPrefix } from '@incus/api/devices/nic-checks.js';
 import { instancesWithEgress } from '@incus/db/repositories/networks/egress.repository.js';
+import { filtersAddresses } from '@incus/api/projects/project-reach.js';
+import { listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import { inTurns } from '../../core/sliced-read.js';
 
 /** Describes a NIC device to the driver of its network. */
@@ -35,6 +37,13 @@ export const withFixedAddress = (nic: Readonly<Record<string, string>>): Readonl
   'security.ipv4_filtering': 'true',
 });
 
+/** For a NIC of a restricted project. Its filter needs fixed addresses, but only while it runs: stopped instances may outnumber them. */
+export const guarded = (nic: NicReservation, isRunning: boolean): NicReservation => ({
+  ...nic,
+  isGuarded: true,
+  pin: isRunning ? ([4, 6] as const).filter((family) => !nic.config?.[`ipv${family}.address`]) : (nic.pin ?? []),
+});
+
 const address = (text: string | undefined): string | undefined =>
   text === undefined || text === '' || text === 'none' ? undefined : withoutPrefix(text);
 
@@ -48,30 +57,41 @@ export class NetworkNics {
   /** @param project That of the network. Each NIC has the project of its instance. @param view Default: this member's replica now. */
   on(project: string, network: string, view?: View): readonly NetworkNic[] {
     if (view === undefined) return this.store.readNow((now) => this.on(project, network, now));
-    return described(nicsOn(view, { project, name: network }), new Set(instancesWithEgress(view)));
+    return described(nicsOn(view, { project, name: network }), limitsOf(view));
   }
 
   /** As {@link on} for the instances of one project, in slices. */
   async *ofProject(network: { readonly project: string; readonly name: string }, project: string): AsyncGenerator<NetworkNic[]> {
-    const { ids, limited, networkOf } = this.store.readNow((view) => ({
+    const { ids, limits, networkOf } = this.store.readNow((view) => ({
       ids: listInstanceIds(view, project),
-      limited: new Set(instancesWithEgress(view)),
+      limits: limitsOf(view),
       networkOf: networkFinder(view, [network]),
     }));
     for await (const slice of inTurns(ids)) {
       const nics = this.store.readNow((view) => listNicsOfNaming(view, network.name, slice));
       const own = nics.filter((nic) => nic.project === project && networkOf(project, nic.options) !== undefined);
-      yield described(own, limited);
+      yield described(own, limits);
     }
   }
 }
 
-/** @param limited The instances that have an egress list. */
-function described(records: readonly NicRecord[], limited: ReadonlySet<number>): NetworkNic[] {
-  const nics = records.map(({ instanceId, device, options, uuid, hwaddr, addresses, ...instance }) => {
+interface Limits {
+  /** The instances that have an egress list. */
+  readonly limited: ReadonlySet<number>;
+  readonly guardedProjects: ReadonlySet<string>;
+}
+
+const limitsOf = (view: View): Limits => ({
+  limited: new Set(instancesWithEgress(view)),
+  guardedProjects: new Set(listProjects(view).flatMap(({ name, config }) => (filtersAddresses(config) ? name : []))),
+});
+
+function described(records: readonly NicRecord[], { limited, guardedProjects }: Limits): NetworkNic[] {
+  const nics = records.map(({ instanceId, device, options, uuid, hwaddr, addresses, power, ...instance }) => {
     const expandedConfig = { 'volatile.uuid': uuid, [`volatile.${device}.hwaddr`]: hwaddr, [nicAddressesKey(device)]: addresses };
+    const nic = reservationOf({ ...instance, expandedConfig }, device, limited.has(instanceId) ? withFixedAddress(options) : options);
     return {
-      ...reservationOf({ ...instance, expandedConfig }, device, limited.has(instanceId) ? withFixedAddress(options) : options),
+      ...(guardedProjects.has(instance.project) ? guarded(nic, power === 'RUNNING') : nic),
       ...{ instanceId, hostname: instance.name, project: instance.project, location: instance.location },
     };
   });

@@ -10,30 +10,23 @@ import { effectiveProject } from '@incus/db/repositories/projects/projects.repos
 import type { Store, View } from '@incus/db/store/store.js';
 import type { NicSpec } from '@incus/drivers/instance/spec/nic.js';
 import { capabilitiesOf, getNetworkType } from '@incus/drivers/network/registry.js';
-import { aclPolicy } from '@incus/drivers/network/firewall/acl-rules.js';
-import { bridgeSettings, serverAddresses } from '@incus/drivers/network/config/bridge-settings.js';
 import { filtersBridges } from '@incus/drivers/network/firewall/bridge-netfilter.js';
 import type { NetworkDriver, NicRelease, NicReservation, ReservedAddresses } from '@incus/drivers/network/driver.js';
 import { hostInterfaceType } from '@incus/drivers/network/links/host-interfaces.js';
 import { hostNameOf, isProjectBridge } from '@incus/drivers/network/links/host-names.js';
 import { isSwitchBridge } from '@incus/drivers/network/links/switch-interfaces.js';
-import { allowedNets, type NicRules, wantsFilter } from '@incus/drivers/network/firewall/nic-filter.js';
+import type { NicRules } from '@incus/drivers/network/firewall/nic-filter.js';
 import { canonicalConfig } from '@incus/drivers/network/addresses/canonical-values.js';
 import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { type MemberName, MemberNameOf } from '../../core/member/member-name.js';
 import { StoreOf } from '../../core/store.port.js';
-import { AddressSetsHere } from '../rules/address-sets-here.js';
-import { namedAcls } from '../rules/named-acls.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
 import { NetworkSpecs } from '../reconcile/network-specs.js';
 import { OvnSettings } from '../ovn/ovn-settings.js';
-import { nicEgress } from './nic-egress.js';
-import { reservationOf, withFixedAddress } from '../core/network-nics.js';
+import { NicFirewall, type NicOwner } from './nic-firewall.js';
 import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
 import { readFile } from '@incus/drivers/host/lanes/files.js';
 import { existsSync, readFileSync } from '@incus/drivers/host/lanes/blocking.js';
-import { hasEgressList } from '@incus/db/repositories/networks/egress.repository.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 
 type Device = Readonly<Record<string, string>>;
 
@@ -62,7 +55,7 @@ export class NicAttachments {
     @MemberNameOf private readonly member: MemberName,
     @Inject(NetworkSpecs) private readonly specs: NetworkSpecs,
     @Inject(OvnSettings) private readonly ovn: OvnSettings,
-    @Inject(AddressSetsHere) private readonly sets: AddressSetsHere,
+    @Inject(NicFirewall) readonly firewall: NicFirewall,
   ) {}
 
   /** If the device names a macvlan, SR-IOV or physical network, replaces that name by the network's options. */
@@ -143,34 +136,12 @@ export class NicAttachments {
   }
 
   /** The address filters, ACL rules and allow list of a NIC; undefined if all traffic passes. @throws Fault `invalid` for an unknown ACL */
-  async rules(
-    instance: Pick<InstanceRecord, 'project' | 'name' | 'expandedConfig'>,
-    name: string,
-    options: Device,
-  ): Promise<NicRules | undefined> {
-    const isLimited = this.store.readNow((view) => hasEgressList(view, instance));
-    const device = isLimited ? withFixedAddress(options) : options;
-    if (!wantsFilter(device)) return undefined;
-    const { project } = instance;
-    const nic = reservationOf(instance, name, device);
-    const network = await this.managedNetwork(project, device);
-    const found = network === undefined ? undefined : await this.store.read((view) => this.find(view, project, network));
-    // The firewall of the host does not see the traffic of such a network, which applies the rules itself.
-    if (found !== undefined && !getNetworkType(found.type).nicFiltersOnHost) return undefined;
-    const reserved = network === undefined || (nic.pin ?? []).length === 0 ? nic : await this.reserve(project, network, nic);
-    // If the network has no address for the NIC, the filter allows none.
-    const fixed = { ...device, 'ipv4.address': reserved.ipv4 ?? 'none', 'ipv6.address': reserved.ipv6 ?? 'none' };
-    const lists = await this.store.read((view) => namedAcls(view, effectiveProject(view, project, 'networks'), device['security.acls']));
-    await this.sets.require('bridge', lists);
-    const egress = isLimited && this.store.readNow((view) => nicEgress(view, instance, device, reserved.ipv4));
-    return {
-      ...(egress && { egress }),
-      macFiltering: isTrue(device['security.mac_filtering']),
-      ipv4: allowedNets(fixed, 4),
-      ipv6: allowedNets(fixed, 6),
-      acl: lists.length === 0 ? undefined : aclPolicy(nic.device, lists, device),
-      ...(found === undefined || lists.length === 0 ? {} : { servers: serverAddresses(bridgeSettings(found.name, found.config)) }),
-    };
+  async rules(instance: NicOwner, name: string, options: Device): Promise<NicRules | undefined> {
+    const managed = await this.managedNetwork(instance.project, options);
+    // A parent is a bridge of the project `default`, also if the instance's project has a network of that name.
+    const owner = options['network'] ? instance.project : DEFAULT_PROJECT;
+    const network = managed === undefined ? undefined : await this.store.read((view) => this.find(view, owner, managed));
+    return this.firewall.rules(instance, name, options, network);
   }
 
   /** Call before a stored NIC is used. Does nothing unless the database allocates its addresses. @throws Fault if it cannot get them */

@@ -30,7 +30,7 @@ export function nicEgress(
   const network = networkOfNic(view, project, nic);
   if (network === undefined) throw invalid(`Network ${quote(nic['network'] ?? nic['parent'] ?? '')} not found`, coded('missing network'));
   const policyOf = (owner: string, config: ConfigMap): AclPolicy[] =>
-    config['security.acls'] ? [aclPolicy('', inlinedAcls(view, owner, config['security.acls']), config)] : [];
+    config['security.acls'] ? [aclPolicy('', inlinedAcls(view, owner, config['security.acls'], 'egress'), config)] : [];
   const ofNic = policyOf(effectiveProject(view, project, 'networks'), nic);
   const policies = [...policyOf(network.project, network.config), ...ofNic];
   const reachableAt = (port: number): string[] =>

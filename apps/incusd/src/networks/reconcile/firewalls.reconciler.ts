@@ -40,6 +40,8 @@ export class FirewallsReconciler {
   failures: readonly string[] = [];
   /** The proxy for routes sets this. */
   ofProxy: () => Need[] = () => [];
+  /** Runs when the rules of other firewalls may have changed. It must not wait for a lock. */
+  afterPass: () => void = () => undefined;
   private readonly passes = new Loop(
     () => this.pass(),
     (err) => this.log.warn({ err }, 'could not read the firewall of this host'),
@@ -125,6 +127,7 @@ export class FirewallsReconciler {
         this.hasNewDoubts(blocked);
       }
       if (!this.passes.isStopped) this.warnings.replace(blocked, this.failures, isManaged);
+      this.afterPass();
     } finally {
       this.passBeganMs = undefined;
       this.lastPassMs = performance.now() - beganMs;

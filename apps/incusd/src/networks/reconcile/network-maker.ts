@@ -28,6 +28,7 @@ export class NetworkMaker {
     const spec = this.specs.of(network);
     await this.sets.require('inet', spec.acls ?? []);
     await this.partial.record(spec, () => networkDriver(this.drivers, network.type).converge(spec, this.specs.nicsOf(network)));
+    await this.guardAcls(network, spec);
     this.here.note(network, rulesOf(spec));
     // Its first guest asks for an address at once.
     if (this.firewalls.isManaged) await this.firewalls.reconcile();
@@ -46,6 +47,7 @@ export class NetworkMaker {
     const driver = networkDriver(this.drivers, network.type);
     const isDone = onlyAclsMayDiffer && (await driver.applyAcls?.(spec)) === true;
     if (!isDone) await this.partial.record(spec, () => driver.applyRules(spec, this.specs.nicsOf(network)));
+    await this.guardAcls(network, spec);
     this.here.note(network, rules);
     this.firewalls.needsChanged();
     await this.checkForwards(network, spec);
@@ -89,6 +91,10 @@ export class NetworkMaker {
       // The rules cannot be built, which is the failure that the caller reports.
       return messageOf(error);
     }
+  }
+
+  private async guardAcls({ type }: NetworkRecord, spec: NetworkSpec): Promise<void> {
+    if (spec.acls?.length) await networkDriver(this.drivers, type).failClosed?.(spec);
   }
 
   private async checkForwards(network: NetworkRecord, spec: NetworkSpec): Promise<void> {

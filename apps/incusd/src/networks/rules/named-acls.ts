@@ -4,7 +4,7 @@ import type { NetworkAclRule } from '@incus/api/networks/network-acl.js';
 import { findNetworkAcl, listNetworkAcls, type NetworkAclRecord } from '@incus/db/repositories/networks/network-acls.repository.js';
 import { findAddressSet, listAddressSetNames } from '@incus/db/repositories/networks/network-address-sets.repository.js';
 import type { View } from '@incus/db/store/store.js';
-import { namedSubject } from '@incus/drivers/network/firewall/acl-rules.js';
+import { type AclDirection, namedSubject } from '@incus/drivers/network/firewall/acl-rules.js';
 import { isAddressSet, setsNamedBy } from '@incus/drivers/network/firewall/address-set-names.js';
 import type { OvnAcl } from '@incus/drivers/network/ovn/ovn-network.js';
 import { memoized } from '@incus/base/memoized.js';
@@ -65,14 +65,19 @@ export function ovnAcls(view: View, project: string, onUnknownPeer?: (acl: strin
   });
 }
 
-/** The egress rules of the ACLs that an option names, with the addresses of their address sets. @throws Fault `invalid` */
-export function inlinedAcls(view: View, project: string, option: string): Pick<NetworkAclRecord, 'name' | 'ingress' | 'egress'>[] {
+/** The rules of one direction of the ACLs that an option names, with the addresses of their address sets. @throws Fault `invalid` */
+export function inlinedAcls(
+  view: View,
+  project: string,
+  option: string,
+  direction: AclDirection,
+): Pick<NetworkAclRecord, 'name' | 'ingress' | 'egress'>[] {
   const addressesOf = (subject: string): readonly string[] =>
     isAddressSet(subject) ? (findAddressSet(view, project, subject.slice(1))?.addresses ?? []) : [subject];
   return listItems(option).map((name) => {
     const acl = findNetworkAcl(view, project, name);
     if (acl === undefined) throw invalid(`Network ACL ${quote(name)} does not exist`, coded('missing ACL'));
-    return { name, ingress: [], egress: withAddresses(acl.egress, addressesOf) };
+    return { name, ingress: [], egress: [], [direction]: withAddresses(acl[direction], addressesOf) };
   });
 }
 

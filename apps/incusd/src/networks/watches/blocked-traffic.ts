@@ -35,23 +35,11 @@ export function listed(texts: readonly string[]): string {
 }
 
 /** As `The host's firewall (ufw) drops DHCP and DNS of network "a"`. */
-export function droppedText(judged: Judged): string {
-  const { owner, blocked } = judged;
+export function droppedText({ owner, blocked }: Judged): string {
   const firewalls = blocked.map(({ firewall, chain }) => firewall ?? `chain ${quote(chain)}`);
   const nouns = blocked.map(({ flow: { purpose, label } }) => (label === undefined ? NOUNS[purpose] : `${NOUNS[purpose]} ${label}`));
   const family = blocked.every(({ flow }) => flow.family === 6) ? ' over IPv6' : '';
-  const open = openByNat(judged);
-  const exception = open.length === 0 ? '' : `, but IPv4 clients outside the host still reach ${listed(open)} through NAT`;
-  return `The host's firewall (${listed(firewalls)}) drops ${listed(nouns)} of ${owner}${family}${exception}`;
-}
-
-/** A published port may have a relay and NAT. An operator who has closed only the relay must not take the port for closed. */
-function openByNat({ flows, blocked }: Judged): string[] {
-  const isDropped = (label: string, state: Flow['state']): boolean =>
-    blocked.some(({ flow }) => flow.family === 4 && flow.label === label && flow.state === state);
-  return flows
-    .flatMap(({ family, state, label }) => (family === 4 && state === 'dnat' ? (label ?? []) : []))
-    .filter((label) => isDropped(label, 'new') && !isDropped(label, 'dnat'));
+  return `The host's firewall (${listed(firewalls)}) drops ${listed(nouns)} of ${owner}${family}`;
 }
 
 /** With the next step. @param member Empty outside a cluster. */

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
-import { blockedFlows } from '@incus/drivers/network/other-firewalls/blocked-flows.js';
+import { blockedFlows, deniesSomeClient } from '@incus/drivers/network/other-firewalls/blocked-flows.js';
 import type { FilterTable } from '@incus/drivers/network/other-firewalls/filter-table.js';
-import type { Traffic } from '@incus/drivers/network/other-firewalls/flow.js';
+import type { Flow, Traffic } from '@incus/drivers/network/other-firewalls/flow.js';
 import { type HostLinks, readFilterTables, readHostLinks } from '@incus/drivers/network/other-firewalls/host-filters.js';
 import { Settings } from '../../core/config/settings.js';
 import type { Judged } from './blocked-traffic.js';
@@ -36,6 +36,20 @@ export class FirewallJudge {
     const judged: Judged<T>[] = [];
     for (const one of needed) judged.push({ ...one, blocked: await blockedFlows(one.flows, tables, links) });
     return judged.filter(({ blocked }) => blocked.length > 0);
+  }
+
+  /** Whether the host takes these connections from every client. False if its rules cannot be read. */
+  async admitsEveryone(flows: readonly Flow[]): Promise<boolean> {
+    try {
+      const tables = await this.tables();
+      if (tables.length === 0) return true;
+      this.knownLinks ??= this.unlessFailed(readHostLinks());
+      const links = await this.knownLinks;
+      return !flows.some((flow) => deniesSomeClient(flow, tables, links));
+    } catch {
+      // The reconciler of firewalls reports the cause.
+      return false;
+    }
   }
 
   private async unlessFailed<T>(reading: Promise<T>): Promise<T> {

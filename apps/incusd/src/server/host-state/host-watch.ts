@@ -79,7 +79,10 @@ export class HostWatch {
   private hear(event: HostEvent): void {
     if (event.kind === 'neighbour') return this.networks.neighbours.suspect(event.entry);
     if (event.kind === 'foreign' || event.kind === 'lost') this.firewalls.rulesChanged();
-    if (event.kind === 'address' || event.kind === 'lost') egressGatewayOf(this.settings.paths.run).repairSoon();
+    if (event.kind === 'address' || event.kind === 'lost') {
+      egressGatewayOf(this.settings.paths.run).repairSoon();
+      this.networks.closedGuests.changed();
+    }
     if (event.kind === 'table') ownRules.doubtAll();
     if (event.kind === 'table' || (event.kind === 'rules' && ownRules.hasAny(event.names))) this.suspect('firewall');
     else if (event.kind === 'link' && this.networks.has(event.name)) this.suspect('networks', 'nics');

@@ -3,6 +3,7 @@ import type { NetworkRecord } from '@incus/db/repositories/networks/networks.rep
 import { hostNameOf, isWireguardName, tunnelNameOf } from '@incus/drivers/network/links/host-names.js';
 import { capabilitiesOf } from '@incus/drivers/network/registry.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../../networks/network-drivers.port.js';
+import { ClosedGuestsReconciler } from '../../networks/nics/closed-guests.reconciler.js';
 import { NetworkMaker } from '../../networks/reconcile/network-maker.js';
 import { NetworksReconciler } from '../../networks/reconcile/networks.reconciler.js';
 import { NetworksHere } from '../../networks/state/networks-here.js';
@@ -21,6 +22,7 @@ export class NetworkComparison {
     @Inject(NetworksReconciler) private readonly reconciler: NetworksReconciler,
     @Inject(NetworkMaker) private readonly maker: NetworkMaker,
     @Inject(NetworksHere) private readonly here: NetworksHere,
+    @Inject(ClosedGuestsReconciler) readonly closedGuests: ClosedGuestsReconciler,
     @Log log: Log,
   ) {
     this.neighbours = new NeighbourSweeper(drivers, log);

@@ -3,10 +3,13 @@ import { coded } from '@incus/base/standard-refusal.js';
 import type { DevicesMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { APPLY_KEYS } from '@incus/api/server/apply.js';
+import { needsNetworkGrant } from '@incus/api/projects/project-reach.js';
+import { restrictedBy } from '@incus/api/projects/project-remedies.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import { isClosedStackNetwork } from '@incus/api/server/stack-networks.js';
 import type { View } from '../../store/store.js';
-import { effectiveProject, findProject } from '../projects/projects.repository.js';
+import { findNetwork } from '../networks/networks.repository.js';
+import { effectiveProject, effectiveProjectOf, findProject, type ProjectRecord } from '../projects/projects.repository.js';
 
 const NETWORK = `SELECT 1 FROM networks n JOIN projects p ON p.id = n.project_id WHERE n.name = ? AND p.name IN (?, 'default')`;
 
@@ -38,5 +41,16 @@ export function refuseClosedNetworks(view: View, projectName: string, before: De
       throw invalid(
         `Network not allowed in project: ${quote(name)} belongs to a stack. An administrator can list it in restricted.networks.access, with all other networks of the project`,
       );
+    requireNetworkGrant(view, project, name);
   }
+}
+
+/** @throws Fault `invalid` for a network on which the host cannot keep the guests of a restricted project closed */
+export function requireNetworkGrant(view: View, project: ProjectRecord, name: string): void {
+  const network = effectiveProjectOf(project, 'networks') === 'default' ? findNetwork(view, '', 'default', name) : undefined;
+  if (network === undefined || !needsNetworkGrant(project.config, network)) return;
+  throw invalid(
+    `Network not allowed in project: on ${quote(name)}, its guests would reach all that this network reaches. An administrator can list it in restricted.networks.access, with all other networks of the project`,
+    restrictedBy(project.name, ['restricted.networks.access']),
+  );
 }

@@ -80,6 +80,16 @@ export const listNicPorts = (view: View, networkId: number, hwaddrs?: readonly s
 export const listMemberPorts = (view: View, networkId: number): MeshPortRecord[] =>
   view.all(`${PORTS} WHERE instance_id IS NULL AND network_id = ? ORDER BY node_id`, networkId);
 
+export const listMacsOfProject = (view: View, networkId: number, projectId: number): string[] =>
+  view
+    .all<{ hwaddr: string }>(
+      `SELECT p.hwaddr FROM instances i CROSS JOIN mesh_ports p ON p.instance_id = i.id AND p.network_id = ?
+       WHERE i.project_id = ? ORDER BY p.hwaddr`,
+      networkId,
+      projectId,
+    )
+    .map(({ hwaddr }) => hwaddr);
+
 export const listPortsOfInstance = (view: View, instanceId: number): MeshPortRecord[] =>
   view.all(`${PORTS} WHERE instance_id = ? ORDER BY device`, instanceId);
 

@@ -41,3 +41,6 @@ export function listFilteredInstances(view: View, nodeId: number, only?: number)
   const owners = new Map([...new Set(nics.map(({ project }) => project))].map((name) => [name, effectiveProject(view, name, 'networks')]));
   return [...new Set(nics.filter((nic) => !selfFiltering.has(`${owners.get(nic.project) ?? ''}/${nic.network}`)).map(({ id }) => id))];
 }
+
+export const anyNetworkHasAcls = (view: View): boolean =>
+  view.get("SELECT 1 FROM networks_config WHERE key = 'security.acls' AND value <> ''") !== undefined;

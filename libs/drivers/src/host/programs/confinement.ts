@@ -5,7 +5,16 @@ import { isPresent } from '../lanes/files.js';
 import { isLaneFault } from '../lanes/lane.js';
 
 /** Debian and systemd give these IDs to nobody, and a container with 65,536 IDs has them. So no such program can signal a different kind. */
-export const USERS = { root: 0, reader: 65_520, skopeo: 65_521, lego: 65_522, s3: 65_523, ingress: 65_524, egress: 65_525 } as const;
+export const USERS = {
+  root: 0,
+  reader: 65_520,
+  skopeo: 65_521,
+  lego: 65_522,
+  s3: 65_523,
+  ingress: 65_524,
+  egress: 65_525,
+  proxied: 65_526,
+} as const;
 /** User and group without any rights, on every Linux. */
 export const NOBODY = 65_534;
 

@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { authFileOf, type OciReference, type Registry, toolComplaint } from '@incus/api/images/oci-reference.js';
 import { Fault, invalid } from '@incus/base/fault.js';
 import { ifPresent } from '../../host/files/if-present.js';
+import { withProxyPort } from '../../host/network/proxy-only.js';
 import { type Confinement, pathsIn } from '../../host/programs/confinement.js';
 import { run, type ProcessOptions, TRANSFER } from '../../host/programs/process.js';
 import { mkdir, mkdtemp, readdir, rm, stat, writeFile } from '../../host/lanes/files.js';
@@ -11,8 +12,8 @@ export interface RegistryAccess {
   readonly registry: Registry;
   /** PEM of a certificate to trust besides the CAs of the system. Empty: none. */
   readonly certificate: string;
-  /** As HTTP_PROXY, HTTPS_PROXY and NO_PROXY. */
-  readonly proxies: { readonly http: string; readonly https: string; readonly ignoreHosts: string };
+  /** As HTTP_PROXY, HTTPS_PROXY and NO_PROXY. With `isOnlyWay`, the proxy is on 127.0.0.1, and skopeo can reach nothing else. */
+  readonly proxies: { readonly http: string; readonly https: string; readonly ignoreHosts: string; readonly isOnlyWay?: boolean };
   /** Where the file with the credentials is while skopeo runs. Only root can read it. */
   readonly scratch: string;
 }
@@ -90,7 +91,7 @@ export class Skopeo {
     { owns = [], ...deadline }: ProcessOptions & Pick<Confinement, 'owns'>,
     signal: AbortSignal,
   ): Promise<string> {
-    const { registry, certificate, scratch } = this.access;
+    const { registry, certificate, scratch, proxies } = this.access;
     const folder = await mkdtemp(join(scratch, 'incus_build_'));
     try {
       const [authFile, certificates] = [join(folder, 'auth.json'), join(folder, 'certificates')];
@@ -105,9 +106,16 @@ export class Skopeo {
       const argv = words(`docker://${image.repository}${image.version}`, flags);
       const env = this.environment(folder);
       const reads = ['/etc/containers', ...(await pathsIn([env['SSL_CERT_FILE'], env['SSL_CERT_DIR']]))];
-      const confinement = { user: 'skopeo', network: true, reads, owns: [folder, ...owns] } as const;
+      const confinement = {
+        user: proxies.isOnlyWay === true ? 'proxied' : 'skopeo',
+        network: true,
+        reads,
+        owns: [folder, ...owns],
+      } as const;
       const options = { env, confinement, ...deadline, signal, outputBytesMax: DOCUMENT_BYTES_MAX };
-      const { exitCode, stdout, stderr } = await run(['skopeo', '--insecure-policy', `--tmpdir=${folder}`, ...argv], options);
+      const start = (): ReturnType<typeof run> => run(['skopeo', '--insecure-policy', `--tmpdir=${folder}`, ...argv], options);
+      const ended = proxies.isOnlyWay === true ? withProxyPort(Number(new URL(proxies.https).port), start) : start();
+      const { exitCode, stdout, stderr } = await ended;
       if (exitCode !== 0) throw this.failure(stderr, exitCode);
       return stdout;
     } finally {

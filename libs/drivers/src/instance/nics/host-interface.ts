@@ -17,7 +17,7 @@ import { guardCommands } from '../../network/egress/flush-guard.js';
 export function placingLines(nic: NicSpec): string[] {
   const bridge = kernelParent(nic);
   return [
-    ...(nic.mesh === undefined ? [] : [groupLine(nic)]),
+    ...(groupOf(nic) === 0 ? [] : [groupLine(nic)]),
     ...(bridge === undefined ? [] : [`link set ${nic.hostName} master ${bridge}`]),
     ...(bridge === undefined || !(nic.isolated === true || nic.hairpin === true) ? [] : [portLine(nic)]),
     `link set ${nic.hostName} up`,
@@ -31,7 +31,7 @@ function movingLines(before: NicSpec, after: NicSpec): string[] {
   const [isMoved, mtu] = [before.parent !== after.parent, hostMtuOf(after)];
   // The MTU changes between the two bridges, so that neither follows a port that is too small for it.
   if (isMoved) lines.push(`link set ${after.hostName} nomaster`);
-  if (isMoved && (before.mesh ?? after.mesh) !== undefined) lines.push(groupLine(after));
+  if (groupOf(before) !== groupOf(after)) lines.push(groupLine(after));
   if (mtu !== undefined && mtu !== hostMtuOf(before)) lines.push(`link set ${after.hostName} mtu ${mtu}`);
   if (isMoved && after.parent !== undefined) lines.push(`link set ${after.hostName} master ${after.parent}`);
   if (kernelParent(after) !== undefined && (isMoved || before.isolated !== after.isolated || before.hairpin !== after.hairpin))
@@ -48,8 +48,14 @@ function movingLines(before: NicSpec, after: NicSpec): string[] {
 /** Routes of a port of a bridge go through the bridge. */
 const ownRoutes = (nic: NicSpec): readonly string[] => (nic.parent === undefined ? nic.routes : []);
 
-const groupLine = ({ hostName, parent = '', mesh }: NicSpec): string =>
-  `link set ${hostName} group ${mesh === undefined ? 0 : portGroupOf(parent)}`;
+/** The firewall knows the ports of a mesh by their interface group, and on a bridge those of a restricted project. */
+function groupOf({ parent = '', mesh, rules }: NicSpec): number {
+  if (mesh !== undefined) return portGroupOf(parent);
+  const peers = rules?.closed?.peers;
+  return typeof peers === 'object' && 'group' in peers ? peers.group : 0;
+}
+
+const groupLine = (nic: NicSpec): string => `link set ${nic.hostName} group ${groupOf(nic)}`;
 
 /** Flags of a port of a bridge. */
 const portLine = ({ hostName, isolated, hairpin }: NicSpec): string =>
@@ -89,7 +95,7 @@ const deafCommands = ({ hostName }: NicSpec): string[] => [
 export async function startCommands(nic: NicSpec): Promise<string[]> {
   const file = `/proc/sys/${acceptRaKey(nic.hostName)}`;
   const own = hasHostSide(nic) ? [`{ [ ! -e ${file} ] || echo 0 > ${file}; }`, ...hostMtuCommands(nic)] : [];
-  const group = nic.mesh === undefined ? [] : [`ip ${groupLine(nic)}`];
+  const group = groupOf(nic) === 0 ? [] : [`ip ${groupLine(nic)}`];
   return [...own, ...group, ...(await hostCommands(nic))];
 }
 

@@ -32,6 +32,10 @@ export class NatProxies {
     return this.follow(key, []);
   }
 
+  async devicesOf(key: string): Promise<string[]> {
+    return [...(await this.present(key)).keys()];
+  }
+
   /** For an instance that an earlier daemon started. */
   async adopt(key: string): Promise<void> {
     for (const [device, script] of await this.present(key)) ownRules.adopt({ owner: natOwner(key, device), script });

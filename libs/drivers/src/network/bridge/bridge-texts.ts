@@ -16,6 +16,10 @@ const family = (version: 4 | 6): KeyTexts => {
       '`true`',
     ],
     [key('nat')]: [`Lets instances reach other networks with the ${ip} address of the host.`, 'false; true where the address was picked'],
+    [key('nat.inbound')]: [
+      'With NAT: subnets outside the host that may connect to the addresses of instances, separated by commas.',
+      'none',
+    ],
     [key('nat.address')]: ['Address of the host that NAT uses.', 'that of the outgoing interface'],
     // Has no effect: the NAT rules are in chains of their own.
     [key('nat.order')]: undefined,

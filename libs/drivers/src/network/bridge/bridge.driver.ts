@@ -13,6 +13,7 @@ import { exists } from '../links/link-files.js';
 import { writeFile } from '../../host/lanes/files.js';
 import { isRangeFull, pinAddresses, readAddresses, readReservation, sharesAddress, yielded } from './address-allocation.js';
 import { checkBridgeAddresses } from './bridge-addresses.js';
+import { refuseForeignAddresses } from './foreign-addresses.js';
 import { enableHairpin } from './hairpin-ports.js';
 import { canShareMac, checkBridgeConfig, checkNetworkName } from './bridge-rules.js';
 import { hostFileName, hostFiles, hostLine } from './dnsmasq-hosts.js';
@@ -97,6 +98,10 @@ export class BridgeDriver implements NetworkDriver {
     });
   }
 
+  failClosed({ name }: NetworkSpec): Promise<void> {
+    return this.host.locked(name, () => this.host.failClosed(name));
+  }
+
   faults({ name, config }: Pick<NetworkSpec, 'name' | 'config'>): Promise<string[]> {
     return this.host.locked(name, () => this.host.faults(name, bridgeSettings(name, config)));
   }
@@ -131,6 +136,7 @@ export class BridgeDriver implements NetworkDriver {
       const isFixed = nic.ipv4 !== undefined || nic.ipv6 !== undefined;
       const there = isFixed ? await readAddresses(this.host.paths(network.name), this.host.dnsmasq(network.name).leaseFile) : undefined;
       const own = there !== undefined && nic.yields === true ? yielded(nic, there) : nic;
+      if (there !== undefined && nic.isGuarded === true) refuseForeignAddresses(settings, own, there);
       const [pinned = own] = await this.pin(network.name, settings, [own]);
       // An instance that is started or changed takes its fixed address from a stopped copy.
       for (const [fileName, host] of there?.reserved ?? []) {

@@ -1,4 +1,4 @@
-import { Fault } from '@incus/base/fault.js';
+import { Fault, messageOf } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
 import { Undo } from '@incus/base/undo.js';
 import { coded } from '@incus/base/standard-refusal.js';
@@ -8,11 +8,12 @@ import { ipBatch } from '../../host/network/ip.js';
 import { readSysctl } from '../../host/network/sysctl.js';
 import { type BridgeSettings, usesDnsmasq } from '../config/bridge-settings.js';
 import { defaultDevice } from '../config/tunnels.js';
+import { guardBridge, unguardBridge } from '../firewall/bridge-guard.js';
 import { networkClearRuleset } from '../firewall/nft-network.js';
 import { ownRules } from '../firewall/own-rules.js';
-import { exists, unlessMissing } from '../links/link-files.js';
+import { exists, linkAttribute, unlessMissing } from '../links/link-files.js';
 import type { OvnAccess } from '../network-type.js';
-import { chmod, mkdir, readFile, rename, rm } from '../../host/lanes/files.js';
+import { chmod, mkdir, readFile, rename, rm, writeFile } from '../../host/lanes/files.js';
 import { bridgeFaults } from './bridge-faults.js';
 import { bridgeBatch, type ObservedPort, tunnelBatch, wantedParts } from './bridge-links.js';
 import { BridgeOwnership } from './bridge-ownership.js';
@@ -49,6 +50,8 @@ export interface HostOptions {
 export class ManagedBridges {
   private readonly locks = new Locks();
   private readonly servers = new Map<string, DnsmasqProcess>();
+  /** The bridges that this process has given their guard. */
+  private readonly guarded = new Set<string>();
   private forwarding6Done = false;
 
   /** @param removeAdditions Takes down what a driver has added to a bridge, before the bridge itself. Safe to repeat. */
@@ -99,7 +102,25 @@ export class ManagedBridges {
     if (settings.isOpenVSwitch) await attachTunnels(bridge, settings, observed?.ports ?? []);
     await ownership.record(hwaddr, wanted);
     await convergeExternal(bridge, settings.externalInterfaces, `${this.directory(name)}/external.json`, this.warn);
+    this.guarded.delete(name);
+    if (await exists(this.guardMark(name))) await this.failClosed(name);
     return isNew;
+  }
+
+  /** The guard stays as long as the bridge. A later daemon must write its rule again, so a file records it. */
+  async failClosed(name: string): Promise<void> {
+    if (this.guarded.has(name) || !(await exists(`/sys/class/net/${name}/bridge`))) return;
+    this.guarded.add(name);
+    try {
+      await writeFile(this.guardMark(name), '');
+      await guardBridge(name, (await linkAttribute(name, 'address')) ?? '');
+    } catch (error) {
+      this.warn(`The guests of "${name}" are not filtered while the firewall is flushed: ${messageOf(error)}`);
+    }
+  }
+
+  private guardMark(name: string): string {
+    return `${this.directory(name)}/guarded`;
   }
 
   /** @param wanted Its `args` are added to the usual ones. */
@@ -143,6 +164,9 @@ export class ManagedBridges {
       ownRules.remove([ownerOf(name)], networkClearRuleset(name)),
     ]);
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+    this.guarded.delete(name);
+    if (await exists(this.guardMark(name))) await unguardBridge(name);
+    await rm(this.guardMark(name), { force: true });
   }
 
   async remove(name: string): Promise<void> {

@@ -14,6 +14,8 @@ export interface FamilySettings {
   readonly routing: boolean;
   /** Source address of outgoing traffic: the leaving interface's, or a fixed one. */
   readonly nat: 'off' | 'masquerade' | IpAddress;
+  /** With NAT, only these sources outside the host may open connections. */
+  readonly inbound: readonly string[];
   /** Networks reached through the bridge, canonical CIDR. */
   readonly routes: readonly string[];
 }
@@ -72,6 +74,7 @@ function familySettings(get: (key: string) => string, family: 4 | 6): FamilySett
     firewall: onByDefault('firewall'),
     routing: onByDefault('routing'),
     nat: isTrue(key('nat')) ? (natAddress ?? 'masquerade') : 'off',
+    inbound: listItems(key('nat.inbound')),
     routes: listItems(key('routes')),
   };
 }

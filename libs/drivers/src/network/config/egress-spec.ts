@@ -34,9 +34,6 @@ export const GATEWAY_PORTS = { dns: 61_053, log: 61_054, http: 61_080, tcp: 61_0
 /** Guests get these addresses where the real one would not lead to the gateway. The range is reserved for benchmarks (RFC 2544). */
 export const STAND_INS = '198.18.0.0/15';
 
-/** No list opens these: this host, link-local, multicast and reserved addresses. */
-export const NEVER_REACHED = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '224.0.0.0/3'];
-
 /** The host's own address on the NIC's network. */
 export const routerOf = ({ subnet }: Pick<NicEgress, 'subnet'>): string => subnet.replace(/\/.*/, '');
 

@@ -2,11 +2,10 @@
 import type { EgressCause } from '@incus/api/instances/egress.js';
 import { allowsEgress, egressKindOf, type EgressRule } from '@incus/api/instances/egress-config.js';
 import { contains, type IpInterface, parseIp, parseSubnet } from '../addresses/ip-address.js';
-import { NEVER_REACHED, routerOf, STAND_INS } from '../config/egress-spec.js';
+import { NEVER_REACHED, PRIVATE_IPV4 } from '../addresses/internal-addresses.js';
+import { routerOf, STAND_INS } from '../config/egress-spec.js';
 import type { GatewayState, ServedGuest } from './gateway-state.js';
 
-/** The last is the platform address of Azure's hosts. */
-const PRIVATE = ['10.0.0.0/8', '100.64.0.0/10', '172.16.0.0/12', '192.0.0.0/24', '192.168.0.0/16', '168.63.129.16/32'];
 const NEVER = [...NEVER_REACHED, STAND_INS];
 const NONE: readonly string[] = [];
 
@@ -27,7 +26,7 @@ export function isWithin(subnets: readonly string[], text: string): boolean {
 export const isNeverReached = (address: string): boolean => isWithin(NEVER, address);
 
 export const isPrivate = ({ ownSubnets }: GatewayState, address: string): boolean =>
-  isWithin(PRIVATE, address) || isWithin(ownSubnets, address);
+  isWithin(PRIVATE_IPV4, address) || isWithin(ownSubnets, address);
 
 /** @returns Undefined if the guest may connect. The caller has made sure that the address belongs to the name. */
 export function refusalOf(state: GatewayState, guest: ServedGuest, destination: Destination): EgressCause | undefined {

@@ -3,16 +3,9 @@ import type { EgressEntry } from '@incus/api/instances/egress.js';
 import { type EgressKind, egressKindOf, type EgressRule } from '@incus/api/instances/egress-config.js';
 import { messageOf } from '@incus/base/fault.js';
 import { listNft } from '../../host/network/nft.js';
+import { NEVER_REACHED } from '../addresses/internal-addresses.js';
 import { parseIp } from '../addresses/ip-address.js';
-import {
-  EGRESS_MARK,
-  type EgressGuest,
-  GATEWAY_PORTS,
-  HAS_EGRESS_MARK,
-  NEVER_REACHED,
-  routerOf,
-  STAND_INS,
-} from '../config/egress-spec.js';
+import { EGRESS_MARK, type EgressGuest, GATEWAY_PORTS, HAS_EGRESS_MARK, routerOf, STAND_INS } from '../config/egress-spec.js';
 import { chain, dropChains, NFT_TABLE } from '../firewall/nft-network.js';
 import { ownRules, type Ruleset } from '../firewall/own-rules.js';
 import { standInsOf } from './stand-ins.js';

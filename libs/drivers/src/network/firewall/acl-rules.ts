@@ -107,8 +107,11 @@ const VERDICTS: Readonly<Record<string, string>> = { allow: 'accept', 'allow-sta
  * @param options.canReject False where the kernel can only drop.
  * @throws Fault `invalid` for subjects that a bridge does not know.
  */
-export function aclLines({ direction, rule, log }: AclRule, interfaceName: string, options = { canReject: true }): string[] {
-  const side = direction === 'ingress' ? 'oifname' : 'iifname';
+export const aclLines = (rule: AclRule, interfaceName: string, options = { canReject: true }): string[] =>
+  aclLinesFor(`${rule.direction === 'ingress' ? 'oifname' : 'iifname'} "${interfaceName}"`, rule, options);
+
+/** As {@link aclLines}, for the packets of any match. */
+export function aclLinesFor(packets: string, { rule, log }: AclRule, options = { canReject: true }): string[] {
   const verdict = VERDICTS[rule.action];
   if (verdict === undefined) throw invalid(`Unrecognised action ${quote(rule.action)}`);
   const end = [
@@ -120,7 +123,7 @@ export function aclLines({ direction, rule, log }: AclRule, interfaceName: strin
     const sources = family === undefined ? [[]] : addressMatches('saddr', rule.source, family);
     const targets = family === undefined ? [[]] : addressMatches('daddr', rule.destination, family);
     const addresses = sources.flatMap((source) => targets.map((target) => [...source, ...target]));
-    return addresses.map((match) => [`${side} "${interfaceName}"`, ...match, ...protocol, ...end].join(' '));
+    return addresses.map((match) => [packets, ...match, ...protocol, ...end].join(' '));
   });
   if (lines.length === 0) throw invalid('Source and destination of an ACL rule have no address family in common');
   return lines;

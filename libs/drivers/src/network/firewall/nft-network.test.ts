@@ -24,6 +24,10 @@ table inet incus {
   }
   chain fwd.br0 {
     type filter hook forward priority 0; policy accept;
+    oifname "br0" iifname != @bridges ip daddr 10.1.2.0/24 ct status dnat accept
+    oifname "br0" iifname != @bridges ip daddr 10.1.2.0/24 ct state { new, invalid, untracked } drop
+    oifname "br0" iifname != @bridges ip6 daddr fd42::/64 ct status dnat accept
+    oifname "br0" iifname != @bridges ip6 daddr fd42::/64 ct state { new, invalid, untracked } drop
     ip version 4 oifname "br0" accept
     ip version 4 iifname "br0" accept
     ip6 version 6 oifname "br0" accept

@@ -50,6 +50,17 @@ function natRules(word: 'ip' | 'ip6', family: FamilySettings | undefined): strin
   return [`${word} saddr ${subnet} oifname @${BRIDGES} accept`, `${word} saddr ${subnet} ${word} daddr != ${subnet} ${target}`];
 }
 
+/** NAT alone hides nothing from a neighbour who routes the subnet to the host. Forwards and proxies translate the destination. */
+function inboundRules(name: string, word: 'ip' | 'ip6', family: FamilySettings | undefined): string[] {
+  if (family?.firewall !== true || family.nat === 'off' || !family.routing) return [];
+  const arriving = `oifname "${name}" iifname != @${BRIDGES} ${word} daddr ${formatCidr(family.subnet)}`;
+  return [
+    ...family.inbound.map((source) => `${arriving} ${word} saddr ${source} accept`),
+    `${arriving} ct status dnat accept`,
+    `${arriving} ct state { new, invalid, untracked } drop`,
+  ];
+}
+
 function forwardRules(name: string, word: 'ip' | 'ip6', family: FamilySettings | undefined): string[] {
   if (family?.firewall !== true) return [];
   const verdict = family.routing ? 'accept' : 'reject';
@@ -143,7 +154,8 @@ export function networkRuleset(
   const body = [...access, ...forwardRulesets(name, more.forwards ?? { dnat: [], snat: [] })];
   if (nat.length > 0) body.push(...chain(`pstrt.${name}`, 'nat hook postrouting priority 100', nat));
   if (ipv4?.firewall === true || ipv6?.firewall === true) {
-    const forward = [...forwardRules(name, 'ip', ipv4), ...forwardRules(name, 'ip6', ipv6)];
+    const inbound = [...inboundRules(name, 'ip', ipv4), ...inboundRules(name, 'ip6', ipv6)];
+    const forward = [...inbound, ...forwardRules(name, 'ip', ipv4), ...forwardRules(name, 'ip6', ipv6)];
     body.push(...chain(`fwd.${name}`, 'filter hook forward priority 0', forward));
     const input = [...serviceRules(name, 'in', settings), ...outsiderRules(name, settings)];
     body.push(...chain(`in.${name}`, 'filter hook input priority 0', input));

@@ -3,7 +3,8 @@ import { faultFrom, invalid } from '@incus/base/fault.js';
 import { isTrue, listItems } from '@incus/api/values/go-text.js';
 import { type AclDirection, aclLines, type AclPolicy, type AclRule } from './acl-rules.js';
 import { eui64Address, formatCidr, formatIp, MAC, networkOf, parseCidr, type IpInterface } from '../addresses/ip-address.js';
-import { chain, dropChains, NFT_TABLE } from './nft-network.js';
+import { callerSets, type ClosedNic, markingRules, portRules } from './closed-guests.js';
+import { BRIDGES, chain, dropChains, NFT_TABLE } from './nft-network.js';
 import { ownRules } from './own-rules.js';
 import type { NicEgress } from '../config/egress-spec.js';
 
@@ -19,6 +20,10 @@ export interface NicRules {
   readonly servers?: readonly string[];
   /** Set if the instance has an allow list. */
   readonly egress?: NicEgress;
+  /** Set in a restricted project. */
+  readonly closed?: ClosedNic;
+  /** What the ACLs of its network and its own say to the clients of its instance's relays, as rules of an input chain. */
+  readonly relays?: Readonly<Record<'network' | 'nic', readonly string[]>>;
 }
 
 /** No rules at all. */
@@ -189,22 +194,44 @@ export function nicFilterRuleset(filter: NicFilter): string {
     fwd: accessRules(filter, [from, to], [], false),
     out: accessRules(filter, [to], FROM_HOST, false),
   };
+  const { closed } = filter;
+  const marking = closed === undefined ? [] : markingRules(from.packets, closed);
+  const hasPortRules = closed !== undefined && (closed.peers !== 'all' || closed.memberMacs !== undefined);
   const lines = [
     ...clearLines(name),
+    ...(closed?.memberMacs === undefined ? [] : callerSets()),
     `table bridge ${NFT_TABLE} {`,
-    ...chain(`in.${name}`, 'filter hook input priority -200', [...rules(filter, hwaddr, true), ...access.in]),
+    ...(hasPortRules ? chain(`closed.${name}`, 'filter hook forward priority -195', portRules(filter.hostName, closed)) : []),
+    ...chain(`in.${name}`, 'filter hook input priority -200', [...marking, ...rules(filter, hwaddr, true), ...access.in]),
     ...chain(`fwd.${name}`, 'filter hook forward priority -200', [...rules(filter, hwaddr, false), ...access.fwd]),
     ...(filter.acl === undefined ? [] : chain(`out.${name}`, 'filter hook output priority filter', access.out)),
     '}',
+    ...relayLines(name, filter),
   ];
   return `${lines.join('\n')}\n`;
 }
 
-const clearLines = (name: string): string[] =>
-  dropChains(
-    'bridge',
-    ['in', 'fwd', 'out'].map((prefix) => `${prefix}.${name}`),
-  );
+function relayLines(name: string, { relays }: NicRules): string[] {
+  if (relays === undefined) return [];
+  // A relay on port 53 leaves out the DNS servers of managed networks.
+  const first = [
+    'ct state established,related accept',
+    `iifname @${BRIDGES} meta l4proto { tcp, udp } th dport 53 fib daddr . iif type local accept`,
+  ];
+  return [
+    `add set inet ${NFT_TABLE} ${BRIDGES} { type ifname; }`,
+    `table inet ${NFT_TABLE} {`,
+    ...Object.entries(relays).flatMap(([owner, lines]) =>
+      lines.length === 0 ? [] : chain(`${owner}relays.${name}`, 'filter hook input priority filter', [...first, ...lines]),
+    ),
+    '}',
+  ];
+}
+
+function clearLines(name: string): string[] {
+  const named = (...prefixes: string[]): string[] => prefixes.map((prefix) => `${prefix}.${name}`);
+  return [...dropChains('bridge', named('in', 'fwd', 'out', 'closed')), ...dropChains('inet', named('networkrelays', 'nicrelays'))];
+}
 
 export const nicFilterClearRuleset = (nic: Pick<NicFilter, 'instanceKey' | 'device'>): string =>
   `${clearLines(filterLabel(nic)).join('\n')}\n`;

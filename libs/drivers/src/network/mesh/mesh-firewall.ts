@@ -14,7 +14,7 @@ const FAMILIES = [
 
 const CHAINS = {
   inet: ['meshraw', 'meshrawout', 'meshin', 'meshfwd', 'meshegress', 'meshingress'],
-  bridge: ['meshpre', 'meshout'],
+  bridge: ['meshpre', 'meshin', 'meshout'],
 } as const;
 
 const clearLines = (bridge: string): string[] =>
@@ -50,6 +50,8 @@ export function meshRuleset(plan: MeshPlan, kernel = { matchesBridges: true }): 
       ...(policy ? untaggedOnly(plan, kernel.matchesBridges) : []),
       ...arrivalRules(plan, policy !== undefined),
     ]),
+    // Only a guest's own member knows whether it may reach the host.
+    ...named('meshin', 'input priority -250', tunnel ? [`iifname "${tunnel.name}" meta pkttype != host meta l4proto udp drop`] : []),
     ...named('meshout', 'output priority -250', departureRules(plan)),
     '}',
   ];

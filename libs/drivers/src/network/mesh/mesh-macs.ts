@@ -1,7 +1,7 @@
 import { MAC } from '../addresses/ip-address.js';
 
 /** Locally administered. No NIC on a mesh network may have an address that begins with it. */
-const RESERVED = '02:49:4d';
+export const RESERVED = '02:49:4d';
 
 /** The same on all members, so that a guest keeps its gateway through a live migration. */
 export const GATEWAY_MAC = `${RESERVED}:00:00:00`;

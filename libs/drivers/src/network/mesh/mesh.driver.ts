@@ -191,6 +191,11 @@ export class MeshDriver implements NetworkDriver {
     return interfaceState(hostNameOf(network));
   }
 
+  failClosed(network: NetworkSpec): Promise<void> {
+    const bridge = hostNameOf(network);
+    return this.host.locked(bridge, () => this.host.failClosed(bridge));
+  }
+
   faults(network: NetworkName): Promise<string[]> {
     const bridge = hostNameOf(network);
     return this.host.locked(bridge, async () => {

@@ -29,6 +29,27 @@ export async function blockedFlows(flows: readonly Flow[], tables: readonly Filt
   return blocked.map((one) => (isOfUfw(one) ? { ...one, firewall: 'ufw' } : one));
 }
 
+/** Whether the host's input rules keep any client away from a port. */
+export function deniesSomeClient(flow: Flow, tables: readonly FilterTable[], links: HostLinks): boolean {
+  const { first = 0, last = first } = flow.ports ?? {};
+  const packets = [...new Set([first, last, ...namedPorts(tables).filter((port) => first <= port && port <= last)])].map((port): Packet => {
+    const { fields } = packetOf(flow, port, links);
+    return { client: 'unwelcome', fields: { ...fields, source: [] } };
+  });
+  return tables
+    .filter((table) => sees(table, flow.family))
+    .some((table) =>
+      table.bases.some((base) => base.hook === 'input' && packets.some((packet) => verdictOf(table, base, packet).verdict === 'drop')),
+    );
+}
+
+/** The ports at which a verdict can change. */
+const namedPorts = (tables: readonly FilterTable[]): number[] =>
+  tables
+    .flatMap(({ chains }) => [...chains.values()].flat())
+    .flatMap(({ conditions }) => conditions.flatMap(({ field, values }) => (field === 'port' ? values : [])))
+    .flatMap((value) => (typeof value === 'string' ? [] : [Number(value.first), Number(value.last) + 1]));
+
 function blocksIn(table: FilterTable, flow: Flow, links: HostLinks): BlockedFlow[] {
   const packets = [...new Set([flow.ports?.first, flow.ports?.last])].map((port) => packetOf(flow, port, links));
   return table.bases
@@ -56,7 +77,8 @@ function packetOf(flow: Flow, port: number | undefined, { uplinks, addresses }: 
   const ownAddress = addresses.find((one) => one.link === outside && one.family === family)?.address;
   const isFromAnyClient = isFromClients(flow);
   return {
-    isFromAnyClient,
+    // An operator who opens a port for some clients only has chosen so.
+    client: isFromAnyClient ? 'welcome' : undefined,
     fields: {
       family: [`ipv${family}`],
       iif: hook === 'output' ? [] : [flow.iif ?? outside],

@@ -44,8 +44,8 @@ export interface FilterTable {
 export interface Packet {
   /** A field can have several values, such as the states `new` and `dnat`. One without a value equals nothing that a rule names. */
   readonly fields: Readonly<Record<Field, readonly (string | bigint)[]>>;
-  /** An operator who opens its port for some clients only has chosen so. */
-  readonly isFromAnyClient: boolean;
+  /** Where the rules for its port tell clients apart: is it from one that they let in, or from one that they keep out? */
+  readonly client?: 'welcome' | 'unwelcome' | undefined;
 }
 
 export const sees = (table: FilterTable, family: IpFamily): boolean =>
@@ -77,12 +77,14 @@ export function verdictOf(table: FilterTable, base: BaseChain, packet: Packet): 
   return { verdict: walk(base.name, 0) ?? base.policy, path };
 }
 
-/** An unknown condition counts as met only in a rule that opens the packet's port. */
+/** An unknown condition counts as met only in a rule that opens the packet's port, or that closes it for an unwelcome client. */
 function applies({ conditions, outcome }: Rule, packet: Packet): boolean {
-  const opensPort = outcome === 'accept' && conditions.some(({ field, isNegated }) => field === 'port' && !isNegated);
+  const namesPort = conditions.some(({ field, isNegated }) => field === 'port' && !isNegated);
+  const isMeant = namesPort && outcome === (packet.client === 'unwelcome' ? 'drop' : 'accept');
   return conditions.every(({ field, values, isNegated }) => {
-    if (field === 'unknown') return opensPort;
-    if (field === 'source' && opensPort && packet.isFromAnyClient) return true;
+    if (field === 'unknown') return isMeant;
+    if (field === 'source' && isMeant && packet.client !== undefined) return true;
+    if (field === 'iif' && isMeant && packet.client === 'unwelcome' && (isNegated || values.some((link) => link !== 'lo'))) return true;
     return packet.fields[field].some((own) => values.some((value) => includes(value, own))) !== isNegated;
   });
 }

@@ -7,6 +7,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import type { REMOVED_SETTINGS } from '@incus/api/values/removed-keys.js';
 import { endlessTokens, openSso, refusedCertificates, restrictedClients, rootRoles } from './access-steps.js';
+import { judgedPorts, natBridges, restrictedProjects, ungrantedNetworks } from './network-steps.js';
 import { routesBelowLocks, routesWithOutsideTls, routesWithVisitorLists, weakRoutePasswords } from './route-steps.js';
 import { PREVIOUS, type ServerFacts } from './server-facts.js';
 import { containersWithSubvolumes, unlimitedContainers } from './size-steps.js';
@@ -180,6 +181,31 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
       networks
         .filter(({ type, config }) => type === 'mesh' && !config['mesh.encrypted'])
         .map(({ name, project }) => inProject('network', name, project)),
+  },
+  {
+    title: 'Restricted projects reach only public addresses',
+    action: 'After the upgrade, list the internal addresses that each needs in restricted.networks.reach.',
+    find: restrictedProjects,
+  },
+  {
+    title: 'Restricted projects use only their own addresses',
+    action: 'Give each NIC the address that its guest sets by itself, or set restricted.networks.spoofing=allow after the upgrade.',
+    find: restrictedProjects,
+  },
+  {
+    title: 'Restricted projects need a grant for networks on the LAN',
+    action: 'Name the network in restricted.networks.access, or move the instances to a bridge or a mesh.',
+    find: ungrantedNetworks,
+  },
+  {
+    title: 'A bridge with NAT takes no connections from outside',
+    action: 'If a router or a VPN leads to its subnet, name those sources in ipv4.nat.inbound after the upgrade.',
+    find: natBridges,
+  },
+  {
+    title: "Published ports obey ACLs and the host's firewall",
+    action: "Allow the ports that must stay open, in the ACLs and in the host's input rules.",
+    find: (facts) => judgedPorts(facts).map(nameOf),
   },
   {
     title: 'Private names refuse public visitors',

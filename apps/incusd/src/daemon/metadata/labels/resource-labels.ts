@@ -49,6 +49,7 @@ export const IP_LABELS: Labels = {
   l3only: 'layer 3 only',
   nat: 'NAT',
   'nat.address': 'NAT address',
+  'nat.inbound': 'Subnets that may connect',
   neighbor_probe: 'neighbour probe',
   'ovn.ranges': 'ranges for OVN',
   routes: 'routes',

@@ -172,6 +172,8 @@ export const PROJECT_LABELS: Labels = {
   'restricted.networks.integrations': 'Network integrations',
   'restricted.networks.mesh.listeners': 'Listen addresses of mesh networks',
   'restricted.networks.mesh.subnets': 'Subnets of mesh networks',
+  'restricted.networks.reach': 'Reachable internal addresses',
+  'restricted.networks.spoofing': 'Addresses other than its own',
   'restricted.networks.subnets': 'Subnets of uplinks',
   'restricted.networks.uplinks': 'Uplinks',
   'restricted.networks.zones': 'Network zones',

@@ -9,10 +9,13 @@ import { instancesWithAddresses } from '@incus/db/repositories/networks/nic-addr
 import type { Store } from '@incus/db/store/store.js';
 import type { ContainerSpec, InstanceSpec, VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { NicReservation } from '@incus/drivers/network/driver.js';
+import { filtersAddresses } from '@incus/api/projects/project-reach.js';
+import { requireNetworkGrant } from '@incus/db/repositories/admission/network-claims.js';
+import { findProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { hasEgressList } from '@incus/db/repositories/networks/egress.repository.js';
 import { requireEgressEnforceable } from '@incus/db/repositories/admission/egress-rules.js';
 import type { NicSpec } from '@incus/drivers/instance/spec/nic.js';
-import { reservationOf, withFixedAddress } from '../../../networks/core/network-nics.js';
+import { guarded, reservationOf, withFixedAddress } from '../../../networks/core/network-nics.js';
 import type { NicAttachments } from '../../../networks/nics/nic-attachments.service.js';
 import { devicesOfType } from '../../core/device-selectors.js';
 import type { DeviceHandler, DeviceOwner, HeldResources } from '../device-type.js';
@@ -127,7 +130,12 @@ export class NicHandler implements DeviceHandler {
 
   /** A network may have changed since the instance was admitted. */
   private render(instance: InstanceRecord): Promise<NicSpec[]> {
-    this.store.readNow((view) => requireEgressEnforceable(view, instance));
+    this.store.readNow((view) => {
+      requireEgressEnforceable(view, instance);
+      const project = getProject(view, instance.project);
+      for (const [, { network }] of devicesOfType(instance.expandedDevices, 'nic'))
+        if (network) requireNetworkGrant(view, project, network);
+    });
     return this.specs.complete(instance);
   }
 
@@ -145,12 +153,15 @@ export class NicHandler implements DeviceHandler {
     if (instance === undefined) return [];
     const { project } = instance;
     const isLimited = this.store.readNow((view) => hasEgressList(view, instance));
+    const isGuarded = this.store.readNow((view) => filtersAddresses(findProject(view, project)?.config ?? {}));
+    const isRunning = instance.expandedConfig['volatile.last_state.power'] === 'RUNNING';
     const reservations: Reservation[] = [];
     for (const [device, nic] of devicesOfType(instance.expandedDevices, 'nic')) {
       if (!['', 'bridged'].includes(nic['nictype'] ?? '') && (nic['network'] ?? '') === '') continue;
       const network = await this.networks.managedNetwork(project, nic);
-      if (network !== undefined)
-        reservations.push({ project, network, nic: reservationOf(instance, device, isLimited ? withFixedAddress(nic) : nic) });
+      if (network === undefined) continue;
+      const reservation = reservationOf(instance, device, isLimited ? withFixedAddress(nic) : nic);
+      reservations.push({ project, network, nic: isGuarded ? guarded(reservation, isRunning) : reservation });
     }
     return reservations;
   }
@@ -165,8 +176,16 @@ function hasSamePort(before: DeviceOwner, after: DeviceOwner, nic: NicReservatio
   const [former, present] = [before.expandedDevices[nic.device], after.expandedDevices[nic.device]];
   if (former === undefined || before.project !== after.project) return false;
   const isSameNetwork = ['type', 'nictype', 'network', 'parent'].every((key) => former[key] === present?.[key]);
-  return isSameNetwork && isDeepStrictEqual(reservationOf(before, nic.device, former), nic);
+  return isSameNetwork && isDeepStrictEqual(portOf(reservationOf(before, nic.device, former)), portOf(nic));
 }
 
+/** Without what only bridges read. */
+const portOf = (nic: NicReservation): NicReservation => ({ ...nic, pin: [], isGuarded: false });
+
 const without = (all: readonly Reservation[], others: readonly Reservation[]): Reservation[] =>
-  all.filter((one) => !others.some((other) => isDeepStrictEqual(one, other)));
+  all.filter(
+    (one) =>
+      !others.some(
+        (other) => isSameNic(one, other) && one.project === other.project && isDeepStrictEqual(portOf(one.nic), portOf(other.nic)),
+      ),
+  );

@@ -6,7 +6,7 @@ import type { InstanceSpec } from '@incus/drivers/instance/spec/instance-spec.js
 import { forwardInTheWay } from '../../../networks/forwards/taken-addresses.js';
 import { devicesOfType } from '../../core/device-selectors.js';
 import type { DeviceType } from '../device-type.js';
-import { withClientSources } from './client-sources.js';
+import { devicesWithoutNat, withClientSources } from './client-sources.js';
 import { ingressConflicts } from './ingress-conflicts.js';
 import { proxySpecs } from './proxy-specs.js';
 
@@ -24,8 +24,11 @@ export const PROXY_DEVICE: DeviceType = {
     if (added !== undefined) throw added.reason;
   },
   outdated: (view, { expandedDevices }) => ingressConflicts(view, expandedDevices),
-  handler: ({ store }) => ({
-    renderContainer: (spec, instance) => store.readNow((view) => withClientSources(view, withProxies(spec, instance), instance)),
+  handler: ({ store, networks }) => ({
+    async renderContainer(spec, instance) {
+      const denied = await devicesWithoutNat(networks.firewall.others, instance.expandedDevices);
+      return store.readNow((view) => withClientSources(view, withProxies(spec, instance), instance, denied));
+    },
     renderVm: withProxies,
   }),
 };

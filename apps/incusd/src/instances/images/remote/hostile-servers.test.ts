@@ -70,7 +70,7 @@ testUnless(lacks('skopeo')).each(['https', 'http'])('skopeo reaches a token serv
 });
 
 test('the proxy of a child program needs its password, and carries a connection to an allowed server', async () => {
-  await withProjectProxies(slice.store, 'shop', async ({ https }) => {
+  await withProjectProxies(slice.store, 'shop', new URL(tree.url).host, async ({ https }) => {
     const { port, username, password } = new URL(https);
     const connect = async (login: string): Promise<[IncomingMessage, Duplex]> => {
       const headers = { 'proxy-authorization': `Basic ${btoa(login)}` };

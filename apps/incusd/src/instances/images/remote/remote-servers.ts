@@ -66,7 +66,7 @@ export class RemoteServers {
     this.store.readNow((view) => requireImageServer(view, project, `https://${registry.host}`));
     const { images: scratch, sidecar } = this.settings.paths;
     return new OciServer(registry, sidecar, (work) =>
-      withProjectProxies(this.store, project, (proxies) => work(new Skopeo({ registry, certificate, proxies, scratch }))),
+      withProjectProxies(this.store, project, registry.host, (proxies) => work(new Skopeo({ registry, certificate, proxies, scratch }))),
     );
   }
 
