@@ -40,6 +40,18 @@ test.each([
   expect((await planOf(CONTAINER + options))?.verdicts).toEqual({ boots: 'yes', reachable, data: 'yes' });
 });
 
+test.each([`${CONTAINER}ip=dhcp,firewall=1`, `scsi0: local:a\n${VM.trimEnd()},firewall=1`])(
+  'a NIC with a firewall blocks until it gets an ACL: %j',
+  async (config) => {
+    const blockers = async (text: string, headers = {}): Promise<unknown> =>
+      (await planOf(text, headers))?.problems?.filter(({ topic, blocks }) => topic === 'other' && blocks);
+    await slice.ask('POST', '/1.0/network-acls', { name: 'web' });
+    expect(await blockers(config)).toMatchObject([{ x_field: 'devices.eth0.security.acls' }]);
+    expect(await blockers(config, { 'x-incus-devices': 'eth0,security.acls=web' })).toEqual([]);
+    expect(await blockers(config.replace('firewall=1', 'firewall=0'))).toEqual([]);
+  },
+);
+
 test('a mount point that the backup lacks blocks until it gets a source', async () => {
   const config = `${CONTAINER}ip=dhcp\nmp0: /tank,mp=/media,ro=1`;
   expect((await planOf(config))?.problems).toMatchObject([{ topic: 'data', blocks: true, x_field: 'devices.mp0.source' }]);

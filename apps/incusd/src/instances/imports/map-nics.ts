@@ -31,6 +31,7 @@ export function mapNics(mapping: Mapping, targets: NicTargets, sourceNetworks: r
     const given = overrides[device] ?? {};
     // The user has connected it, or left it out.
     const isReplaced = ['type', 'network', 'parent'].some((option) => Object.hasOwn(given, option));
+    mapFirewall(mapping, nic, device, given);
     const omit = (why: string): void => {
       report.add([...nic.from, ...(nic.vlan?.from ?? [])], 'omitted', why);
       const addresses = staticAddresses(nic).map(({ text }) => text);
@@ -69,6 +70,22 @@ export function mapNics(mapping: Mapping, targets: NicTargets, sourceNetworks: r
 }
 
 const check = ({ report }: Mapping, message: string): void => report.raise({ topic: 'reachable', blocks: false, message });
+
+/** Without its rules, a guest would offer the network all that they have hidden. @param given The user's options for the device. */
+function mapFirewall({ report }: Mapping, { firewall }: GuestNic, device: string, given: ConfigMap): void {
+  if (firewall === undefined) return;
+  const acls = given['security.acls'];
+  if (acls) return report.add(firewall.from, 'changed', `The ACLs of ${device} replace the firewall: ${acls}`);
+  report.add(firewall.from, 'omitted', 'Firewall rules are not imported');
+  if (given['type'] === 'none') return;
+  report.raise({
+    topic: 'other',
+    blocks: true,
+    message: `${device} would lose its Proxmox firewall, whose rules are not imported`,
+    x_field: `devices.${device}.security.acls`,
+    x_actions: [{ label: 'Write the rules as a network ACL, and give it to the NIC', flag: `--device ${device},security.acls=ACL` }],
+  });
+}
 
 function vlanObstacle(mapping: Mapping, { vlan }: GuestNic, { hasVlans, kind }: NicTarget): string | undefined {
   if (vlan === undefined) return undefined;

@@ -74,6 +74,8 @@ const NicSchema = z.object({
   name: z.string().optional(),
   vlan: sourced(positive).optional(),
   isDisconnected: z.boolean(),
+  /** The former hypervisor filters its traffic. */
+  firewall: sourced(z.literal(true)).optional(),
   addresses: z.array(AddressSchema).optional(),
   options: settings(/^(limits\.max|mtu|vlan\.tagged)$/),
 });

@@ -25,7 +25,6 @@ export function readProxmoxContainer(text: string, hasFirewall = false): Guest {
   remarkOnTuning(settings);
   if (new Set(disks.map(({ path }) => path)).size < disks.length) throw invalid('Two mount points of the container have the same path');
   if (hasFirewall) items.warn('other', [items.add('archive', 'file', 'pct.fw')], FIREWALL);
-  items.omit(settings.matching(/^net\d+\.firewall$/), FIREWALL);
   remarkOnHost(settings);
   remarkOnAddresses(settings);
   if (settings.text('entrypoint') === '/sbin/init') items.skip(settings.from('entrypoint'), 'The default');
@@ -119,6 +118,7 @@ function nicsOf(settings: Settings): GuestNic[] {
       options: nicOptions(settings, id),
       vlan: settings.read(`${id}.tag`, count),
       isDisconnected: isOn(settings.text(`${id}.link_down`)),
+      firewall: settings.read(`${id}.firewall`, (text) => isOn(text) || undefined),
     };
   });
 }

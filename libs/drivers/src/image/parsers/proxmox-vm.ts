@@ -43,7 +43,6 @@ export function readProxmoxVm(text: string, backup?: BackupContent): Guest {
     items.warn('other', [items.add('archive', 'file', name)], name.endsWith('.fw') ? FIREWALL : 'Unknown file');
   items.warn('other', settings.from('args'), 'Arguments for QEMU are not imported. Set those that the guest needs in raw.qemu');
   items.warn('other', settings.matching(/^(hostpci|usb)\d+$/), PASSTHROUGH);
-  items.omit(settings.matching(/^net\d+\.firewall$/), FIREWALL);
   items.omit(settings.from('agent'), 'Incus does not use the QEMU guest agent. Install incus-agent');
   const isSame = (key: string): boolean => /^(host|q35)$/.test(settings.text(key));
   const hardware = 'The VM gets the CPU of the host and a Q35 chipset';
@@ -162,6 +161,7 @@ function nicsOf(settings: Settings): GuestNic[] {
       options: nicOptions(settings, id),
       vlan: settings.read(`${id}.tag`, count),
       isDisconnected: isOn(settings.text(`${id}.link_down`)),
+      firewall: settings.read(`${id}.firewall`, (text) => isOn(text) || undefined),
     };
   });
 }

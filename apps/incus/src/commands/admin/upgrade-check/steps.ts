@@ -208,6 +208,10 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     find: (facts) => judgedPorts(facts).map(nameOf),
   },
   {
+    title: 'An import does not drop a Proxmox firewall',
+    action: 'Give each NIC that has firewall=1 an ACL in scripts that import guests, or add --force.',
+  },
+  {
     title: 'Private names refuse public visitors',
     action: 'Give the option allow=any to each route that must stay open.',
     find: removed('ingress.private_visitors', 26, openPrivateRoutes),
