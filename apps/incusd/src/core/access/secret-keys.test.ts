@@ -88,3 +88,23 @@ test('the secret keys of an instance and its snapshots reach its users, but no v
   await slice.ok('PATCH', '/1.0/profiles/with', { config: { 'environment.OF_PROFILE': 'other' } });
   expect(await etag()).toBe(before);
 });
+
+test('the labels of a service and of its volume reach no viewer', async () => {
+  const volume = '/1.0/storage-pools/disks/volumes/custom';
+  const config = { 'user.apply.set': 'default/compose.shop /1.0/x', 'user.homepage.widget.key': SECRET, 'user.notes': 'shown' };
+  const posts = {
+    '/1.0/instances': { name: 'web', source: { type: 'none' }, config },
+    '/1.0/instances/web/snapshots': { name: 's' },
+    [volume]: { name: 'data', config },
+    [`${volume}/data/snapshots`]: { name: 's' },
+  };
+  for (const [path, post] of Object.entries(posts)) expect(await slice.outcome(await slice.ask('POST', path, post))).toBe('');
+  const looker = await RoleHolder.withRoles(slice, 'reader', { role: 'viewer', type: 'project', name: 'default' });
+  const ofObject = (url: string): string[] => [`${url}?recursion=1`, `${url}/snapshots?recursion=1`, `${url}/snapshots/s`];
+  const lists = ['/1.0/instances?recursion=2', `${volume}?recursion=2`];
+  for (const path of [...lists, ...ofObject('/1.0/instances/web'), ...ofObject(`${volume}/data`)]) {
+    const text = JSON.stringify(await looker.ask('GET', path));
+    expect([path, text.includes('shown'), text.includes(SECRET)]).toEqual([path, true, false]);
+    expect(JSON.stringify(await slice.ok('GET', path))).toContain(SECRET);
+  }
+});

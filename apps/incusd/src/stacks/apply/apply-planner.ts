@@ -12,6 +12,7 @@ import {
   type ApplyPost,
 } from '@incus/api/server/apply.js';
 import { hideUrlSecrets } from '@incus/base/url-secrets.js';
+import { hasLabels, mayBeLabel } from '@incus/api/server/stack-labels.js';
 import { withPresentLocks } from '@incus/api/ingress/route-locks.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { findStack, type Written } from '@incus/db/repositories/stacks/stacks.repository.js';
@@ -182,6 +183,8 @@ export class ApplyPlanner {
     const hasSecrets = kind.hasSecrets === true || Object.keys(wanted.config).some((key) => secrecyOf(key) === 'secret');
     scene.demand(wanted, hasSecrets ? 'PUT' : 'GET', url);
     const found = kind.find(scene, wanted);
+    if (found !== undefined && hasLabels(found.config) && [found.config, wanted.config].flatMap(Object.keys).some(mayBeLabel))
+      scene.demand(wanted, 'PUT', url);
     noteIdleSchedule(scene, set, wanted, found);
     if (found === undefined) {
       scene.demand(wanted, 'POST', collectionUrl(wanted));

@@ -28,6 +28,7 @@ import { customVolumeUsers } from '@incus/db/repositories/storage/volume-users.j
 import type { Store, Tx, View } from '@incus/db/store/store.js';
 import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
+import { visibleVolumeConfig } from '../../core/access/secret-keys.js';
 import { authorizerOf } from '../../core/access/authorizer.js';
 import { sees, seesInherited, seesPath } from '../../core/access/rights.js';
 import { clock } from '../../core/clock.js';
@@ -262,7 +263,8 @@ export class StorageVolumesService {
       ofInstance && sees(caller, 'instance', volume.project, volume.name)
         ? [link(volume.project, 'instances', volume.name, 'snapshots', snapshot.name)]
         : [];
-    return snapshotAsVolume(this.render(caller, view, volume), snapshot, users);
+    const config = visibleVolumeConfig(caller, volume, snapshot.config);
+    return snapshotAsVolume(this.render(caller, view, volume), { ...snapshot, config }, users);
   }
 
   /** A fragment names the key of this member that uses the volume, as in `/1.0?target=one#storage.images_volume`. */
@@ -279,8 +281,9 @@ export class StorageVolumesService {
     const all = this.users(view, volume);
     const users = all.filter((user) => user.path.length > 0 && seesPath(caller, user.project, user.path));
     const isDependent = all.length > 0 && ownerOfDependent(view, volume) !== undefined;
+    const config = visibleVolumeConfig(caller, volume, volume.config);
     return {
-      config: isDependent ? { ...volume.config, dependent: 'true' } : withoutDependentKey(volume.config),
+      config: isDependent ? { ...config, dependent: 'true' } : withoutDependentKey(config),
       description: volume.description,
       name: volume.name,
       type: volume.type,

@@ -20,6 +20,7 @@ import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage
 import type { Store, View, Tx } from '@incus/db/store/store.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import { type Caller, link } from '../../core/access/caller.js';
+import { visibleVolumeConfig } from '../../core/access/secret-keys.js';
 import { lifecycleEvent } from '../../core/events/event-hub.js';
 import type { Operation, OperationShown } from '../../core/operations/operation.js';
 import { OperationsService } from '../../core/operations/operations.service.js';
@@ -58,14 +59,16 @@ export class VolumeSnapshotsService {
   async list(caller: Caller, named: NamedVolume): Promise<StorageVolumeSnapshot[]> {
     return this.store.read((view) => {
       const volume = this.findVolume(caller, view, named);
-      return listVolumeSnapshots(view, volume.id).map((snapshot) => renderListedSnapshot(volume, snapshot));
+      return listVolumeSnapshots(view, volume.id).map((snapshot) =>
+        renderListedSnapshot(volume, { ...snapshot, config: visibleVolumeConfig(caller, volume, snapshot.config) }),
+      );
     });
   }
 
   async get(caller: Caller, named: NamedVolume, name: string): Promise<StorageVolumeSnapshot> {
     return this.store.read((view) => {
       const { volume, snapshot } = this.find(caller, view, named, name);
-      return renderVolumeSnapshot(volume, snapshot);
+      return renderVolumeSnapshot(volume, { ...snapshot, config: visibleVolumeConfig(caller, volume, snapshot.config) });
     });
   }
 

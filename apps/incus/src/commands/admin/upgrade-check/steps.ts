@@ -212,6 +212,10 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     action: 'Give each NIC that has firewall=1 an ACL in scripts that import guests, or add --force.',
   },
   {
+    title: 'Viewers do not see Compose labels',
+    action: 'Give a dashboard that reads the labels of services the role user instead of viewer.',
+  },
+  {
     title: 'Private names refuse public visitors',
     action: 'Give the option allow=any to each route that must stay open.',
     find: removed('ingress.private_visitors', 26, openPrivateRoutes),
