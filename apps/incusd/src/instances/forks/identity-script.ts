@@ -30,5 +30,10 @@ fi
 for directory in ${DHCP_DIRECTORIES.join(' ')}; do
   [ ! -d $directory ] || (cd $directory && rm -f -- duid secret secret_key dhclient*.leases dhclient*.leases~ *.lease *.lease6)
 done
+
+if ls /etc/ssh/ssh_host_*_key >/dev/null 2>&1 && command -v ssh-keygen >/dev/null; then
+  rm -f /etc/ssh/ssh_host_*
+  ssh-keygen -A >/dev/null
+fi
 sync
 `;

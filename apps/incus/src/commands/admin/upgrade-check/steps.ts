@@ -216,6 +216,10 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     action: 'Give a dashboard that reads the labels of services the role user instead of viewer.',
   },
   {
+    title: 'Forks get new SSH host keys',
+    action: 'Let scripts read the host key of each fork. Replace the keys of existing forks by hand.',
+  },
+  {
     title: 'Private names refuse public visitors',
     action: 'Give the option allow=any to each route that must stay open.',
     find: removed('ingress.private_visitors', 26, openPrivateRoutes),
