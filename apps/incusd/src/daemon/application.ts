@@ -34,6 +34,7 @@ import { isPortOpen } from '../core/member/open-port.js';
 import { ClockRecordFile } from '../core/member/clock-record.js';
 import { clocksOf } from '../core/member/member-clocks.js';
 import { TrustedClock } from '../core/member/trusted-clock.js';
+import { LocalAdministrators } from '../identity/browser/local-administrators.js';
 import { LoginRenewals } from '../identity/browser/login-renewals.js';
 
 /** What is there before the application: the member's files, its identity and the open database. */
@@ -72,7 +73,8 @@ export async function createApplication(base: Base): Promise<Application> {
   const trustedClock = new TrustedClock({ file, others: clocksOf(peers), log });
   const trust = new ReplicatedTrust(store, log, authority, () => trustedClock.latestMs());
   const config: ServerConfig = () => http.nest.get(ServerConfigService).values();
-  const browsers = new BrowserLogins(store, trust, () => trustedClock.latestMs(), new LoginRenewals(store, trust, log));
+  const administrators = (): LocalAdministrators => http.nest.get(LocalAdministrators);
+  const browsers = new BrowserLogins(store, trust, () => trustedClock.latestMs(), new LoginRenewals(store, trust, log), administrators);
   const logins = new Logins(store, trust, browsers, log, trustedClock);
   const operations = (): OperationsService => http.nest.get(OperationsService);
   const auditor = new AuditTrail({

@@ -99,6 +99,7 @@ import { PoolMounts } from '../storage/pools/pool-mounts.js';
 import { VolumeFiles } from '../storage/volume-files/volume-files.js';
 import { VolumeExportKind } from '../storage/volume-exports/volume-export-kind.js';
 import { UsageRecorder } from '../monitoring/usage-history/usage-recorder.js';
+import { LocalAdministrators } from '../identity/browser/local-administrators.js';
 import { UsageSweeper } from '../monitoring/usage-history/usage-sweeper.js';
 import { HostWarnings } from '../core/warnings/host-warnings.js';
 import { WarningsService } from '../core/warnings/warnings.service.js';
@@ -334,6 +335,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(DiskWatch),
     nest.get(LogTrimmer),
     nest.get(InstanceOutputs),
+    nest.get(LocalAdministrators),
     nest.get(UsageSweeper),
     nest.get(UsageRecorder),
 

@@ -2,6 +2,8 @@ import { Module } from '@nestjs/common';
 import { ServerModule } from '../server/server.module.js';
 import { LoginLinksService } from './browser/login-links.service.js';
 import { AuthLoginsController } from './browser/logins.controller.js';
+import { LocalAdministratorsController } from './browser/local-administrators.controller.js';
+import { LocalAdministrators } from './browser/local-administrators.js';
 import { AuthLoginsService } from './browser/logins.service.js';
 import { PasskeysController } from './browser/passkeys.controller.js';
 import { PasskeysService } from './browser/passkeys.service.js';
@@ -28,6 +30,7 @@ import { SharesService } from './sharing/shares.service.js';
     AuthGroupsController,
     AuthTokensController,
     AuthLoginsController,
+    LocalAdministratorsController,
     PasskeysController,
     SelfController,
     SharesController,
@@ -36,6 +39,7 @@ import { SharesService } from './sharing/shares.service.js';
     AuthGroupsService,
     AuthTokensService,
     AuthLoginsService,
+    LocalAdministrators,
     LoginLinksService,
     PasskeysService,
     OpenFgaTuples,

@@ -8,6 +8,7 @@ import type { InstanceHealth, InstanceState } from '@incus/api/instances/instanc
 import type { InstanceGlance } from '@incus/api/instances/instance-summary.js';
 import { USAGE_RANGES, type UsageHistory } from '@incus/api/host/usage.js';
 import type { Operation } from '@incus/api/server/operation.js';
+import type { Standing } from '@incus/drivers/host/sockets/socket-users.js';
 import type { HostCpu, RunningCpu } from '@incus/drivers/instance/capabilities/cpu-features.js';
 import type { Receipt } from '@incus/drivers/storage/contract/handover.js';
 import type { ApplyFailure } from './apply-failures.js';
@@ -181,6 +182,14 @@ export const INTERNAL_CALLS = {
   health: { method: 'GET', path: '/internal/cluster/health', reply: json<MemberFacts>(), isRepeatable: true },
   /** The member's system time, in milliseconds since 1970. */
   clock: { method: 'GET', path: '/internal/cluster/clock', reply: json<number>(), isRepeatable: true },
+  /** Whether a user of the member's host may open its Unix socket. */
+  socketUser: {
+    method: 'POST',
+    path: '/internal/cluster/socket-user',
+    request: z.object({ name: text }),
+    reply: json<Standing>(),
+    isRepeatable: true,
+  },
   verify: {
     method: 'POST',
     path: '/internal/cluster/verify',

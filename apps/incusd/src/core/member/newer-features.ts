@@ -54,6 +54,6 @@ export const NEWER_FEATURES = {
 export type NewerFeature = keyof typeof NEWER_FEATURES;
 
 /** A call changes nothing that other members read, so it needs only the called member to be upgraded. */
-export const NEWER_CALLS: NewerLists<NewerFeature>['calls'] = {};
+export const NEWER_CALLS: NewerLists<NewerFeature>['calls'] = { socketUser: 27 };
 
 export const NEWER: NewerLists<NewerFeature> = { settings: NEWER_SETTINGS, features: NEWER_FEATURES, calls: NEWER_CALLS };

@@ -7,6 +7,7 @@ import { TlsConnections } from '../../core/access/tls-connections.js';
 import type { TrustStore } from '../../core/access/trust.js';
 import { clock } from '../../core/clock.js';
 import { hashOf, TIMER_MAX_MS } from '../tokens/token-holders.js';
+import type { LocalAdministrators } from './local-administrators.js';
 import { cookieHeader, LASTING_COOKIE_S, loginCookiesOf } from './login-cookie.js';
 import type { LoginRenewals } from './login-renewals.js';
 
@@ -28,6 +29,7 @@ export class BrowserLogins {
     private readonly trust: TrustStore,
     private readonly nowMs: () => number,
     private readonly renewals: LoginRenewals,
+    private readonly administrators: () => LocalAdministrators,
   ) {
     const checkAll = (): void => [...this.used.keys()].forEach((uuid) => this.check(uuid));
     store.watch(({ changes }) => void (changes.some(({ table }) => table === 'auth_logins') && checkAll()), { onGap: checkAll });
@@ -45,6 +47,11 @@ export class BrowserLogins {
     }
     const cookie = cookies.find(([, secret]) => hashOf(secret) === login?.cookieHash);
     if (login === undefined || cookie === undefined) throw refused();
+    if (login.kind === 'admin') {
+      await this.administrators().require(login);
+      // It may have been revoked meanwhile, and only connections that are in use hear of that.
+      if (this.store.readNow(find) === undefined) throw refused();
+    }
     const identity = this.identityOf(login, request, response);
     this.connections.use(login.uuid, request, response);
     if (!this.used.has(login.uuid)) this.awaitExpiry(login.uuid, Date.parse(login.expiresAt));

@@ -78,8 +78,9 @@ export class ColleagueAccessService {
       return holderOf(colleague);
     };
     // A stranger's attempt ends here, and does not delay transactions.
-    auditAs(visitor, await this.store.read(find));
-    return this.logins.create(visitor, (tx, now) => {
+    const stored = await this.store.read(find);
+    auditAs(visitor, stored);
+    return this.logins.create(visitor, stored, (tx, now) => {
       const holder = find(tx);
       deleteRecoveryCode(tx, hash);
       const endMs = now.getTime() + this.logins.defaultLifetimeMs(now);

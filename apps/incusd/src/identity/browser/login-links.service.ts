@@ -69,8 +69,8 @@ export class LoginLinksService {
       return link;
     };
     // A stranger's attempt ends here, and does not delay transactions.
-    await this.store.read((view) => find(view, this.logins.now()));
-    return this.logins.create(visitor, (tx, now) => {
+    const stored = await this.store.read((view) => find(view, this.logins.now()));
+    return this.logins.create(visitor, stored, (tx, now) => {
       const { kind, holder, certificateId, tokenHash, loginId, lifetimeMs, isTemporary } = find(tx, now);
       const parent = loginId === null ? undefined : findAuthLogin(tx, now.toISOString(), 'id', loginId);
       if (loginId !== null && parent === undefined) throw loginFailed(`the login that created the link has expired. ${NEW_LINK}`);

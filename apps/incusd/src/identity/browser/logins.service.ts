@@ -1,5 +1,5 @@
 import { randomBytes, randomUUID } from 'node:crypto';
-import { Injectable } from '@nestjs/common';
+import { Inject, Injectable } from '@nestjs/common';
 import { Fault, invalid, notFound } from '@incus/base/fault.js';
 import type { AuthLogin } from '@incus/api/access/auth-login.js';
 import { loginLifetimeMs } from '@incus/api/access/login-lifetime.js';
@@ -22,6 +22,7 @@ import { lifecycleEvent } from '../../core/events/event-hub.js';
 import { StoreOf } from '../../core/store.port.js';
 import { hashOf } from '../tokens/token-holders.js';
 import { endOfHolder } from './holder-end.js';
+import { LocalAdministrators } from './local-administrators.js';
 import { idOf, managedBy } from './holders.js';
 import { idleLifetimeMs, isSliding } from './login-renewals.js';
 import type { Visitor } from './visitor.js';
@@ -56,6 +57,7 @@ export class AuthLoginsService {
     @StoreOf private readonly store: Store,
     @TrustStore private readonly trust: TrustStore,
     @TrustedClockOf private readonly trustedClock: TrustedClock,
+    @Inject(LocalAdministrators) private readonly administrators: LocalAdministrators,
   ) {}
 
   /** The time by which logins, links and challenges begin and expire. */
@@ -73,7 +75,8 @@ export class AuthLoginsService {
   }
 
   /** @param redeem Uses up the link or challenge, in the transaction that creates the login. @throws Fault `unauthenticated` */
-  async create(visitor: Visitor, redeem: (tx: Tx, now: Date) => Grant): Promise<NewLogin> {
+  async create(visitor: Visitor, expected: Holder, redeem: (tx: Tx, now: Date) => Grant): Promise<NewLogin> {
+    await this.administrators.require(expected);
     const [uuid, proof, cookie, now] = [randomUUID(), newSecret(), newSecret(), this.now()];
     const { address } = visitor.caller.requestor;
     const idleEndMs = now.getTime() + idleLifetimeMs(this.store, now);

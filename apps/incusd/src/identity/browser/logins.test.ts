@@ -4,6 +4,7 @@ import { SignJWT } from 'jose';
 import type { AuditEntry, AuditRecord } from '@incus/api/access/audit.js';
 import type { AuthLogin, AuthLoginLink, AuthLoginLinksPost } from '@incus/api/access/auth-login.js';
 import { LINKS_MAX } from '@incus/db/repositories/access/auth-logins.repository.js';
+import { localAdministrators } from '@incus/db/repositories/access/auth-holders.js';
 import { DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
 import { LoginBrowser } from '../../../../../test/fixtures/login-browser.js';
 import { until } from '../../../../../test/fixtures/until.js';
@@ -61,6 +62,16 @@ test('a link of the Unix socket logs one browser in as an administrator, who is 
   expect((await browser.ask('GET', '/internal/sql?database=global')).status).toBe(403);
   const stored = JSON.stringify(slice.store.readNow((view) => view.all('SELECT * FROM auth_logins')));
   for (const secret of [made.token, browser.proof, browser.cookie.split('=')[1]]) expect(stored).not.toContain(secret);
+});
+
+test.each(['nobody', 'no-such-user'])('the links and logins of %s end, who cannot open the Unix socket', async (name) => {
+  const [browser, unused] = [await open(await link()), await link()];
+  await slice.store.transaction(async (tx) => {
+    for (const table of ['auth_logins', 'auth_login_links']) tx.run(`UPDATE ${table} SET holder = ? WHERE kind = 'admin'`, name);
+  });
+  expect((await browser.ask('GET', '/1.0/instances')).error).toContain('is not in the group');
+  expect(slice.store.readNow(localAdministrators)).toEqual([]);
+  expect((await new LoginBrowser(address).logIn({ token: unused.token })).status).toBe(401);
 });
 
 test('a request needs the cookie and the proof of the same login', async () => {

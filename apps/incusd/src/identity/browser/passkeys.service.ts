@@ -135,7 +135,7 @@ export class PasskeysService {
       throw loginFailed(messageOf(error));
     });
     const lifetimeMs = this.logins.defaultLifetimeMs(this.logins.now());
-    return this.logins.create(visitor, (tx, now) => {
+    return this.logins.create(visitor, stored, (tx, now) => {
       const { id, kind, holder, certificateId, counter: last } = find(tx);
       if (id !== stored.id || (last > 0 && counter <= last)) throw loginFailed('the passkey was used at the same time. Try again');
       if (!this.challenges.use(tx, challenge, now)) throw loginFailed(STALE_CHALLENGE);

@@ -38,3 +38,16 @@ export function forgetUsersWithoutGroup(tx: Tx, names: readonly string[]): void 
 /** How many former users had this name. */
 export const departuresOf = (view: View, name: string): number =>
   view.get<{ departures: number }>('SELECT departures FROM auth_former_users WHERE name = ?', name)?.departures ?? 0;
+
+/** The users of the Unix socket who have a link, a login or a passkey. */
+export const localAdministrators = (view: View): string[] =>
+  view
+    .all<{ holder: string }>(
+      `${HOLDER_TABLES.map((table) => `SELECT holder FROM ${table} WHERE kind = 'admin'`).join(' UNION ')} ORDER BY 1`,
+    )
+    .map(({ holder }) => holder);
+
+export function forgetLocalAdministrator(tx: Tx, name: string, keepsPasskeys: boolean): void {
+  for (const table of HOLDER_TABLES)
+    if (table !== 'auth_passkeys' || !keepsPasskeys) tx.run(`DELETE FROM ${table} WHERE kind = 'admin' AND holder = ?`, name);
+}

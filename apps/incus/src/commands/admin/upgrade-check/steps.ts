@@ -220,6 +220,10 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     action: 'Let scripts read the host key of each fork. Replace the keys of existing forks by hand.',
   },
   {
+    title: 'Logins end when a user leaves incus-admin',
+    action: 'Add each user who reaches the Unix socket in a different way to its group.',
+  },
+  {
     title: 'Private names refuse public visitors',
     action: 'Give the option allow=any to each route that must stay open.',
     find: removed('ingress.private_visitors', 26, openPrivateRoutes),
