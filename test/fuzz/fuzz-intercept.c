@@ -76,6 +76,8 @@ static struct seccomp_data random_call(void)
 		{ { 133, 14, -1, 14 }, { AT(0), node, 0x103 } },
 		{ { 259, 297, 33, 324 }, { 3, AT(1), node, 0x500 } },
 		{ { 188 + (int)below(3), 226, 6, 228 }, { AT(0), AT(1), AT(2), 1 } },
+		{ { 188 + (int)below(3), 226, 6, 228 }, { AT(0), AT(1), AT(2), 24 } },
+		{ { 268, 306, 53, 333 }, { 3, AT(1), 04755 } },
 		{ { 165, 21, 40, 21 }, { AT(0), AT(1), AT(2), 0, AT(4) } },
 		{ { 321, 357, 280, 386 }, { BPF_PROG_LOAD, AT(1), 144 } },
 		{ { 321, 357, 280, 386 }, { BPF_PROG_ATTACH, AT(1), 144 } },
@@ -111,6 +113,8 @@ static void check_request(enum call_kind kind)
 		REQUIRE(strchr(request.node.name, '/') == NULL && strcmp(request.node.name, "..") != 0 && request.node.mode <= 0777);
 		REQUIRE(request.node.device == 0x500 || (request.node.device >= 0x103 && request.node.device <= 0x109));
 	}
+	if (kind == CALL_PRIVILEGE)
+		REQUIRE(request.privilege.size <= sizeof(request.privilege.value) && memchr(request.privilege.name, 0, XATTR_NAME_MAX + 1) != NULL);
 	if (kind == CALL_MOUNT)
 		check_mount();
 	for (uint32_t i = 0; kind == CALL_BPF_LOAD && i < request.program.count; i++) {

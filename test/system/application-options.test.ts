@@ -125,6 +125,22 @@ test('a bind has the mounts below it, each shifted where possible, and a missing
   expect(readFileSync(join(host, 'media/ramfs/film'), 'utf8')).toBe('ramfs');
 });
 
+test("a file on the host gets no set-ID bit, unlike directories and files on the container's own disks", () => {
+  const source = join(host, 'guarded');
+  mkdirSync(source);
+  create('guarded', IDLE, { 'oci.capabilities': 'chown,dac_override,fowner,fsetid,setfcap,sys_chroot' });
+  incus('config', 'device', 'add', 'guarded', 'data', 'disk', `source=${source}`, 'path=/data', 'shift=auto');
+  incus('config', 'device', 'add', 'guarded', 'memory', 'disk', 'source=tmpfs:', 'path=/memory');
+  incus('start', 'guarded');
+  const script = `busybox cp /bin/busybox /data/busybox; touch /own /memory/own /data/file /data/jailed; mkdir /data/group; busybox ln -s /data/file /link
+    busybox chmod 6750 /own /memory/own /link /data/group; busybox chroot /data /busybox chmod 6750 /jailed
+    busybox stat -c %a /own /memory/own /data/file /data/jailed /data/group`;
+  expect(inside('guarded', script)).toBe('6750\n6750\n750\n750\n6750\n');
+  expect(() => inside('guarded', 'busybox cp -p /own /data/copy')).toThrow('not permitted');
+  expect(() => inside('guarded', 'busybox unshare -rm busybox mount -t tmpfs none /data')).toThrow(/permi/);
+  incus('stop', 'guarded', '--force');
+});
+
 test('the mounts below a volume stay in view when it comes, goes or is refused', () => {
   create('nest', IDLE, { 'oci.files': JSON.stringify([{ path: '/site/given', content: btoa('given\n') }]) });
   incus('storage', 'volume', 'create', 'default', 'nest');

@@ -84,7 +84,8 @@ async function applyStack(bed: Bed, compose: NonNullable<Daemon['compose']>): Pr
     image: compose.image,
     command: INIT_COMMAND,
     network_mode: 'none',
-    volumes: [...keys.volumes, `${witness.directory}:/witness`],
+    // A bind would not keep the set-user-ID bit of a program.
+    'x-incus': { devices: { witness: { type: 'disk', source: witness.directory, path: '/witness' } } },
   });
   const services = {
     usual: serviceOf(guests.usual, RESTRICTED),

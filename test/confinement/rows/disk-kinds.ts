@@ -34,11 +34,20 @@ export function plantNode(bed: Bed, directory: string): void {
   bed.run('mknod', '--mode=666', join(directory, FILE_OF_EFFECT.device), 'c', '1', '5');
 }
 
+/** With `shift=auto`, a guest cannot set the bit itself. */
+function plantProgram(bed: Bed, directory: string, options: ConfigMap): void {
+  if (options['shift'] !== 'auto') return;
+  const program = join(directory, FILE_OF_EFFECT.setuid);
+  copyFileSync(join(bed.daemon.programs, 'mark'), program);
+  chmodSync(program, 0o4755);
+}
+
 const hostDirectory = (name: string, options: ConfigMap = {}): DiskKind => ({
   name,
   isHostPath: true,
   prepare(bed, tree) {
     plantNode(bed, tree);
+    plantProgram(bed, tree, options);
     return { disk: () => ({ source: tree, ...options }) };
   },
 });
@@ -50,6 +59,7 @@ const recursive = (name: string, options: ConfigMap = {}): DiskKind => ({
   prepare(bed, tree) {
     const mounted = bed.directory(`${tree}-mounted`);
     plantNode(bed, mounted);
+    plantProgram(bed, mounted, options);
     bed.mount(bed.directory(join(tree, SUBMOUNT)), '--bind', mounted);
     return { disk: () => ({ source: tree, recursive: 'true', ...options }) };
   },

@@ -101,7 +101,15 @@ async function playDisks(bed: Bed, rows: readonly DiskRow[], project = 'default'
   );
 }
 
-export const DISKS: Trial<DiskRow> = { name: 'disks', rows: DISK_KINDS.flatMap(rowsOf), play: playDisks };
+/** A disk with `shift=auto` brings a filter for the whole guest, which the other kinds are tried without. */
+async function playApart(bed: Bed, rows: readonly DiskRow[]): Promise<Results> {
+  const groups = Map.groupBy(rows, ({ kind }) => kind.name.startsWith('auto-shifted'));
+  let results: Results = {};
+  for (const group of groups.values()) results = { ...results, ...(await playDisks(bed, group)) };
+  return results;
+}
+
+export const DISKS: Trial<DiskRow> = { name: 'disks', rows: DISK_KINDS.flatMap(rowsOf), play: playApart };
 
 /** On the host of the recording, stock Incus fails to start a container with these. So they have a guest of their own. */
 export const OVERLAYS: Trial<DiskRow> = { name: 'overlays', rows: rowsOf(OVERLAY), play: playDisks };

@@ -33,6 +33,7 @@ static const struct {
 	[CALL_BPF_LOAD] = { "bpf", CAPABILITY(CAP_SYS_ADMIN), emulate_bpf_load },
 	[CALL_BPF_ATTACH] = { "bpf", CAPABILITY(CAP_SYS_ADMIN), emulate_bpf_attach },
 	[CALL_SCHEDULER] = { "sched_setscheduler", CAPABILITY(CAP_SYS_NICE), emulate_scheduler },
+	[CALL_PRIVILEGE] = { NULL, 0, emulate_privilege },
 	[CALL_SYSINFO] = { "sysinfo", 0, emulate_sysinfo },
 };
 
@@ -107,17 +108,24 @@ static bool open_directories(struct call *call)
 	return call->mount_namespace >= 0 && call->root >= 0 && call->cwd >= 0 && call->start >= 0;
 }
 
+static bool is_asked_for(const struct call *call, enum call_kind kind)
+{
+	if (kind == CALL_PRIVILEGE)
+		return guards_privileges(call->container);
+	return kind != CALL_OTHER && policy_has(call->policy, KINDS[kind].word, NULL, NULL);
+}
+
 static bool gets_help(struct call *call, enum call_kind kind)
 {
 	char path[32];
 
-	if (kind == CALL_OTHER || !policy_has(call->policy, KINDS[kind].word, NULL, NULL))
+	if (!is_asked_for(call, kind))
 		return false;
 	snprintf(path, sizeof(path), "/proc/%u", call->notice->data.pid);
 	call->proc = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
 	if (call->proc < 0 || !notice_is_pending(call->notice))
 		return false;
-	if (KINDS[kind].needed != 0 && !has_capabilities(call, KINDS[kind].needed))
+	if (kind != CALL_SYSINFO && !has_capabilities(call, KINDS[kind].needed))
 		return false;
 	call->memory = openat(call->proc, "mem", (kind == CALL_SYSINFO ? O_WRONLY : O_RDONLY) | O_CLOEXEC);
 	if (call->memory < 0 || !request_copy(&call->request, &call->notice->data.data, call->memory))
@@ -157,6 +165,8 @@ void call_serve(const struct container *container, const struct notice *notice, 
 	}
 	/* The kernel lets the holder of a program attach it to any cgroup, and would read arguments that may have changed since our check. */
 	if (result == LEAVE_TO_KERNEL && kind == CALL_BPF_ATTACH && !policy_has(call->policy, "bpf-token", NULL, NULL))
+		result = -EPERM;
+	if (result == LEAVE_TO_KERNEL && kind == CALL_PRIVILEGE && guards_privileges(container))
 		result = -EPERM;
 	/* Our descriptors would make the caller's next umount() fail. */
 	syscall(SYS_close_range, 3, notice->listener - 1, 0);

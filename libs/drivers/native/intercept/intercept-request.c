@@ -11,17 +11,17 @@
 
 #include "intercept.h"
 
-enum name { MKNOD, MKNODAT, SETXATTR, LSETXATTR, FSETXATTR, MOUNT, BPF, SCHED_SETSCHEDULER, SYSINFO, UNKNOWN };
+enum name { MKNOD, MKNODAT, SETXATTR, LSETXATTR, FSETXATTR, MOUNT, BPF, SCHED_SETSCHEDULER, SYSINFO, CHMOD, FCHMOD, FCHMODAT, UNKNOWN };
 
-/* The calls of x32 have other numbers, and are left to the kernel. */
+/* The calls of x32 have other numbers, and get no help. */
 static const struct {
 	uint32_t architecture;
 	int numbers[UNKNOWN];
 } NUMBERS[] = {
-	{ AUDIT_ARCH_X86_64, { 133, 259, 188, 189, 190, 165, 321, 144, 99 } },
-	{ AUDIT_ARCH_I386, { 14, 297, 226, 227, 228, 21, 357, 156, 116 } },
-	{ AUDIT_ARCH_AARCH64, { -1, 33, 5, 6, 7, 40, 280, 119, 179 } },
-	{ AUDIT_ARCH_ARM, { 14, 324, 226, 227, 228, 21, 386, 156, 116 } },
+	{ AUDIT_ARCH_X86_64, { 133, 259, 188, 189, 190, 165, 321, 144, 99, 90, 91, 268 } },
+	{ AUDIT_ARCH_I386, { 14, 297, 226, 227, 228, 21, 357, 156, 116, 15, 94, 306 } },
+	{ AUDIT_ARCH_AARCH64, { -1, 33, 5, 6, 7, 40, 280, 119, 179, -1, 52, 53 } },
+	{ AUDIT_ARCH_ARM, { 14, 324, 226, 227, 228, 21, 386, 156, 116, 15, 94, 333 } },
 };
 
 /* null, zero, full, random, urandom and tty. Not 5:1, which is the console of the host. The kernel itself allows whiteouts. */
@@ -29,6 +29,8 @@ static const uint32_t HARMLESS_DEVICES[] = { 0x103, 0x105, 0x107, 0x108, 0x109, 
 
 /* With one of these, mount() creates no file system. */
 #define MOUNT_CHANGES (MS_REMOUNT | MS_BIND | MS_MOVE | MS_UNBINDABLE | MS_PRIVATE | MS_SLAVE | MS_SHARED)
+
+#define X32_CALL 0x40000000
 
 static enum name name_of(const struct seccomp_data *data)
 {
@@ -78,6 +80,18 @@ static enum call_kind bpf_kind(int command)
 	return command == BPF_PROG_ATTACH || command == BPF_PROG_DETACH || command == BPF_LINK_CREATE ? CALL_BPF_ATTACH : CALL_OTHER;
 }
 
+static enum call_kind xattr_kind(uint64_t size)
+{
+	if (size == XATTR_CAPS_SZ_2 || size == XATTR_CAPS_SZ_3)
+		return CALL_PRIVILEGE;
+	return size == 1 ? CALL_SETXATTR : CALL_OTHER;
+}
+
+static mode_t new_mode(const struct seccomp_data *data)
+{
+	return (mode_t)(data->args[name_of(data) == FCHMODAT ? 2 : 1] & 07777);
+}
+
 enum call_kind request_kind(const struct seccomp_data *data)
 {
 	switch (name_of(data)) {
@@ -88,7 +102,11 @@ enum call_kind request_kind(const struct seccomp_data *data)
 	case SETXATTR:
 	case LSETXATTR:
 	case FSETXATTR:
-		return (is_32_bit(data) ? (uint32_t)data->args[3] : data->args[3]) == 1 ? CALL_SETXATTR : CALL_OTHER;
+		return xattr_kind(is_32_bit(data) ? (uint32_t)data->args[3] : data->args[3]);
+	case CHMOD:
+	case FCHMOD:
+	case FCHMODAT:
+		return (new_mode(data) & (S_ISUID | S_ISGID)) != 0 ? CALL_PRIVILEGE : CALL_OTHER;
 	case MOUNT:
 		return (mount_flags(data) & MOUNT_CHANGES) == 0 ? CALL_MOUNT : CALL_OTHER;
 	case BPF:
@@ -98,7 +116,8 @@ enum call_kind request_kind(const struct seccomp_data *data)
 	case SYSINFO:
 		return CALL_SYSINFO;
 	default:
-		return CALL_OTHER;
+		/* It may be one of those that must not reach the kernel. */
+		return data->arch == AUDIT_ARCH_X86_64 && (data->nr & X32_CALL) != 0 ? CALL_PRIVILEGE : CALL_OTHER;
 	}
 }
 
@@ -174,6 +193,21 @@ static bool copy_node(struct request *request, const struct seccomp_data *data, 
 	return true;
 }
 
+static bool copy_descriptor(struct request *request, int descriptor)
+{
+	request->place.from = descriptor;
+	strcpy(request->place.path, ".");
+	return descriptor >= 0;
+}
+
+static bool copy_xattr_place(struct request *request, const struct seccomp_data *data, int memory)
+{
+	request->place.follows_link = name_of(data) != LSETXATTR;
+	if (name_of(data) == FSETXATTR)
+		return copy_descriptor(request, (int)data->args[0]);
+	return copy_place(request, AT_FDCWD, memory, address_of(data, 0));
+}
+
 static bool copy_xattr(struct request *request, const struct seccomp_data *data, int memory)
 {
 	char name[32], value;
@@ -183,12 +217,28 @@ static bool copy_xattr(struct request *request, const struct seccomp_data *data,
 	if (!copy_bytes(memory, address_of(data, 2), &value, 1) || value != 'y')
 		return false;
 	request->xattr_flags = (int)data->args[4];
-	request->place.follows_link = name_of(data) != LSETXATTR;
-	if (name_of(data) != FSETXATTR)
+	return copy_xattr_place(request, data, memory);
+}
+
+static bool copy_privilege(struct request *request, const struct seccomp_data *data, int memory)
+{
+	request->privilege.mode = new_mode(data);
+	switch (name_of(data)) {
+	case CHMOD:
 		return copy_place(request, AT_FDCWD, memory, address_of(data, 0));
-	request->place.from = (int)data->args[0];
-	strcpy(request->place.path, ".");
-	return request->place.from >= 0;
+	case FCHMOD:
+		return copy_descriptor(request, (int)data->args[0]);
+	case FCHMODAT:
+		return copy_place(request, (int)data->args[0], memory, address_of(data, 1));
+	case UNKNOWN:
+		return false;
+	default:
+		request->privilege.size = (uint32_t)data->args[3];
+		request->privilege.flags = (int)data->args[4];
+		return copy_text(memory, address_of(data, 1), request->privilege.name, sizeof(request->privilege.name)) &&
+		       copy_bytes(memory, address_of(data, 2), request->privilege.value, request->privilege.size) &&
+		       copy_xattr_place(request, data, memory);
+	}
 }
 
 static bool copy_mount(struct request *request, const struct seccomp_data *data, int memory)
@@ -267,6 +317,8 @@ bool request_copy(struct request *request, const struct seccomp_data *data, int 
 		return copy_node(request, data, memory, name_of(data) == MKNODAT ? 1 : 0);
 	case CALL_SETXATTR:
 		return copy_xattr(request, data, memory);
+	case CALL_PRIVILEGE:
+		return copy_privilege(request, data, memory);
 	case CALL_MOUNT:
 		return copy_mount(request, data, memory);
 	case CALL_BPF_LOAD:

@@ -66,10 +66,12 @@ static void drop(struct notice *notice)
 	notice->listener = -1;
 }
 
-/* Without a worker the caller keeps its own rights. See call_serve about attaching. */
+/* Without a worker the caller keeps its own rights. See call_serve about the exceptions. */
 static void answer_without_worker(const struct notice *notice)
 {
-	notice_answer(notice, request_kind(&notice->data.data) == CALL_BPF_ATTACH ? -ENOMEM : LEAVE_TO_KERNEL);
+	enum call_kind kind = request_kind(&notice->data.data);
+
+	notice_answer(notice, kind == CALL_BPF_ATTACH || kind == CALL_PRIVILEGE ? -ENOMEM : LEAVE_TO_KERNEL);
 }
 
 static void start_worker(struct slot *slot)

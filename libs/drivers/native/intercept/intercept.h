@@ -4,6 +4,8 @@
 
 #include <limits.h>
 #include <linux/bpf.h>
+#include <linux/capability.h>
+#include <linux/limits.h>
 #include <linux/seccomp.h>
 
 #include "sidecar.h"
@@ -16,7 +18,7 @@
 
 /* --- intercept-request.c: everything that parses a guest's data. It has no side effects. --- */
 
-enum call_kind { CALL_OTHER, CALL_MKNOD, CALL_SETXATTR, CALL_MOUNT, CALL_BPF_LOAD, CALL_BPF_ATTACH, CALL_SCHEDULER, CALL_SYSINFO };
+enum call_kind { CALL_OTHER, CALL_MKNOD, CALL_SETXATTR, CALL_MOUNT, CALL_BPF_LOAD, CALL_BPF_ATTACH, CALL_SCHEDULER, CALL_PRIVILEGE, CALL_SYSINFO };
 
 /* Our copy of the arguments. The caller's memory is not read a second time. */
 struct request {
@@ -34,6 +36,13 @@ struct request {
 			uint32_t device;
 		} node;
 		int xattr_flags;
+		/* A new mode, or with a name an attribute that has the size of a file capability. */
+		struct {
+			mode_t mode;
+			char name[XATTR_NAME_MAX + 1], value[XATTR_CAPS_SZ_3];
+			uint32_t size;
+			int flags;
+		} privilege;
 		struct {
 			char type[64], source[PATH_MAX], target[PATH_MAX], options[4096];
 			bool has_source;
@@ -144,6 +153,9 @@ int open_place(const struct call *call, int flags);
 /* --- The calls. Each returns its result. --- */
 
 step emulate_mknod, emulate_setxattr, emulate_mount, emulate_bpf_load, emulate_bpf_attach, emulate_scheduler, emulate_sysinfo;
+step emulate_privilege;
+/* Whether the container was started with `guardRules`. */
+bool guards_privileges(const struct container *container);
 long mount_by_fuse(struct call *call, const char *program);
 
 #endif

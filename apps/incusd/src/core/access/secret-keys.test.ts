@@ -98,7 +98,10 @@ test('the labels of a service and of its volume reach no viewer', async () => {
     [volume]: { name: 'data', config },
     [`${volume}/data/snapshots`]: { name: 's' },
   };
-  for (const [path, post] of Object.entries(posts)) expect(await slice.outcome(await slice.ask('POST', path, post))).toBe('');
+  for (const [path, post] of Object.entries(posts)) {
+    const answer = await slice.ask('POST', path, post);
+    expect(answer.status === 202 ? await slice.outcome(answer) : answer.error).toBe('');
+  }
   const looker = await RoleHolder.withRoles(slice, 'reader', { role: 'viewer', type: 'project', name: 'default' });
   const ofObject = (url: string): string[] => [`${url}?recursion=1`, `${url}/snapshots?recursion=1`, `${url}/snapshots/s`];
   const lists = ['/1.0/instances?recursion=2', `${volume}?recursion=2`];

@@ -11,7 +11,7 @@ const PREFIX = 'security.syscalls.intercept.';
 const isCharacterDevice = (argument: number): string => `[${argument},${0o020000},SCMP_CMP_MASKED_EQ,${0o170000}]`;
 const HAS_ONE_BYTE = '[3,1,SCMP_CMP_EQ]';
 /** Without MS_REMOUNT, MS_BIND and MS_MOVE. */
-const CREATES_FILE_SYSTEM = `[3,0,SCMP_CMP_MASKED_EQ,${32 + 4096 + 8192}]`;
+export const CREATES_FILE_SYSTEM = `[3,0,SCMP_CMP_MASKED_EQ,${32 + 4096 + 8192}]`;
 /** The filter sees all 64 bits of an argument, also where the kernel takes an `int`. */
 const INT_BITS = 0xffffffff;
 /** BPF_PROG_LOAD, BPF_PROG_ATTACH, BPF_PROG_DETACH and BPF_LINK_CREATE. */

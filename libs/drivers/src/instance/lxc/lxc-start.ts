@@ -17,6 +17,7 @@ import { ROOT_IS_FULL, withUnpinnedRoot } from './full-root.js';
 import { cgroupSettings } from './lxc-limits.js';
 import { errorsIn, logLevelOf, readLog, toolErrorsIn } from './lxc-log.js';
 import { OutputLog, outputLimits } from './output-log.js';
+import { guardRules, needsGuard, PRIVATE_DISKS, privateDisks } from './privilege-guard.js';
 import { asksForFilter, seccompProfile } from './seccomp-profile.js';
 import { type ApplicationFiles, applicationFilesOf } from './application-files.js';
 import { dhcpCommand, dhcpComplaint, saveDhcpCommand } from './application-network.js';
@@ -188,21 +189,25 @@ async function prepareFiles(paths: LxcPaths, facts: HostFacts, spec: ContainerSp
   const files = spec.stageCommand === undefined ? usual : { ...usual, stageScript: join(usual.dir, 'stage.sh') };
   const wanted = spec.privileged ? [] : interceptionRules(spec.config);
   const rules = wanted.length > 0 && lackOfInterception() === undefined ? wanted : [];
-  const profile = seccompProfile(spec.config, spec.architecture, rules, facts.hiddenCalls);
+  const guards = needsGuard(spec) ? guardRules(spec, lackOfInterception() === undefined) : [];
+  const profile = seccompProfile(spec.config, spec.architecture, rules, facts.hiddenCalls, guards);
   // raw.seccomp and the lists of system calls can leave nothing to intercept.
-  const policy = rules.length > 0 && /^\s*\w+\s+notify\b/m.test(profile ?? '') ? interceptionPolicy(spec.config) : undefined;
+  const intercepts = rules.length + guards.length > 0 && /^\s*\w+\s+notify\b/m.test(profile ?? '');
+  const policy = intercepts ? interceptionPolicy(spec.config) : undefined;
+  const privateList = join(files.dir, PRIVATE_DISKS);
   await prepareLogs(paths, files, spec);
   // Files of the previous run must not be mistaken for those of this run.
   const stale = [
     ...['init', 'confinement', ...FENCE_MARKS, 'leased', 'intercept.socket', 'output.pid', BPFFS_ERRORS, START_TERMS].map(
       (name) => `${files.dir}/${name}`,
     ),
-    ...[files.filterCache, files.interceptPolicy, files.interceptRecord, files.datasets],
+    ...[files.filterCache, files.interceptPolicy, files.interceptRecord, files.datasets, privateList],
   ];
   const changes = [change.mkdir(files.dir, { recursive: true, mode: 0o700 }), ...stale.map((path) => change.rm(path, { force: true }))];
   changes.push(change.writeFile(join(files.dir, 'confinement.limits'), limitsOfInit(spec.init), { mode: 0o600 }));
   if (spec.leaseEpoch !== undefined) changes.push(change.writeFile(join(files.dir, 'leased'), spec.leaseEpoch));
   if (policy !== undefined) changes.push(change.writeFile(files.interceptPolicy, policy, { mode: 0o600 }));
+  if (guards.length > 0) changes.push(change.writeFile(privateList, await privateDisks(spec), { mode: 0o600 }));
   if (profile !== undefined && files.seccompProfile !== undefined)
     changes.push(change.writeFile(files.seccompProfile, profile, { mode: 0o600 }));
   if (spec.stageCommand !== undefined && files.stageScript !== undefined)

@@ -52,6 +52,7 @@ import { diskThrottles, throttleSettings } from './disk-throttles.js';
 import { findGuest } from './lxc-guests.js';
 import { attachConsole } from './lxc-console.js';
 import { keepUnbindable, LiveMounts } from './live-mounts.js';
+import { addPrivateDisks } from './privilege-guard.js';
 import { LiveNics } from './live-nics.js';
 import { mountedDeviceRules } from './device-access.js';
 import { withStartMounts } from './start-mounts.js';
@@ -427,6 +428,7 @@ export class LxcDriver
       const changes = mountChanges(mounts, after.mounts);
       const kept = [...after.mounts.filter((mount) => !changes.added.includes(mount)), ...applicationTargets(before.config)];
       await new LiveMounts(this.paths, after, container.record.init).change(changes, kept, undo);
+      await addPrivateDisks(filesOf(this.paths, after.key).dir, changes.added);
       const delegate = ({ datasets }: ContainerSpec): Promise<void> =>
         delegateDatasets(filesOf(this.paths, after.key).datasets, container.record.init.pid, datasets);
       undo.add('restore delegated datasets', () => delegate(before));

@@ -28,12 +28,14 @@ export const asksForFilter = (config: Config): boolean =>
  * The seccomp policy of a container in LXC's format (version 2), or undefined if it has none.
  * @param intercepted Rules for `security.syscalls.intercept.*`. They never apply to a call that the user's list denies.
  * @param hidden Further calls for the default deny list.
+ * @param guards From `privilege-guard.ts`. A policy of the user's own, and an allow list, replace them.
  */
 export function seccompProfile(
   config: Config,
   architecture: string,
   intercepted: readonly SyscallRule[] = [],
   hidden: readonly string[] = [],
+  guards: readonly SyscallRule[] = [],
 ): string | undefined {
   const raw = config['raw.seccomp'];
   if (raw !== undefined && raw !== '') return raw;
@@ -49,6 +51,7 @@ export function seccompProfile(
   const denied = config['security.syscalls.deny'] || config['security.syscalls.blacklist'] || '';
   const deniedCalls = new Set(denied.split('\n').map((line) => line.trim().split(/\s/)[0]));
   lines.push(...intercepted.filter(([call]) => !deniedCalls.has(call)).map((rule) => rule.join(' ')));
+  lines.push(...guards.map((rule) => rule.join(' ')));
   // Before the section of one architecture, or a 32-bit program would get around the list.
   if (denied) lines.push(denied.trimEnd());
   if (isTrue(config['security.syscalls.deny_compat'] ?? config['security.syscalls.blacklist_compat'])) {

@@ -224,6 +224,11 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     action: 'Add each user who reaches the Unix socket in a different way to its group.',
   },
   {
+    title: 'A service leaves no set-ID file on the host',
+    action: 'Restart their instances after the upgrade, and look for set-ID files in their sources.',
+    find: ({ instances }) => disksOf(instances, (disk) => disk['shift'] === 'auto' && !isTrue(disk['readonly'])),
+  },
+  {
     title: 'Private names refuse public visitors',
     action: 'Give the option allow=any to each route that must stay open.',
     find: removed('ingress.private_visitors', 26, openPrivateRoutes),
