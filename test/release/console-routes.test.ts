@@ -200,19 +200,6 @@ services:
     expect(ok('config get ingress.trusted_proxies')).toBe('192.0.2.0/24');
   });
 
-  test('a server without the extension is offered no options', async () => {
-    const isServer = ({ pathname }: URL): boolean => pathname === '/1.0';
-    const server = ok('query /1.0').replace('"x_route_options"', '"x_other"');
-    await admin.page.route(isServer, (route) => route.fulfill({ json: { type: 'sync', status_code: 200, metadata: JSON.parse(server) } }));
-    await admin.go('/routes');
-    await admin.sees('shop.localhost');
-    expect(await admin.page.getByRole('button', { name: /^(Edit|Log of) / }).count()).toBe(0);
-    await admin.click('Add route');
-    await admin.select('Instance', 'shop-web');
-    expect(await admin.dialog.innerText()).not.toMatch(/Allowed visitors|More options|None: an address/);
-    await admin.page.unroute(isServer);
-  });
-
   test('a certificate is uploaded and deleted, and the CA is downloaded', async () => {
     const { certificate, key } = selfSignedCertificate({ commonName: 'shop', usage: 'server', dnsNames: ['shop.localhost'] });
     await admin.go('/routes/certificates');

@@ -12,7 +12,7 @@ beforeAll(async () => {
   site = await RoutedPair.start();
   for (const server of ['m1', 'm2']) await site.incus(`network create br0 --target ${server}`);
   await site.incus('network create br0 ipv4.address=10.78.0.1/24 ipv6.address=none raw.dnsmasq=no-resolv');
-  await site.incus('launch app web -n br0 --target m1 -c ingress.routes=web.lan');
+  await site.incus('launch app web -n br0 --target m1 -c ingress.routes=web.lan -c ingress.routes.web.lan.allow=any');
   await site.untilAnswers('web.lan', 'web');
 });
 afterAll(() => site.mesh.dispose());

@@ -42,8 +42,8 @@ beforeAll(async () => {
   incus('network create routes0 ipv4.address=10.173.0.1/24 ipv6.address=none raw.dnsmasq=no-resolv');
   incus('network create routes1 --type=mesh ipv4.address=10.173.1.1/24 ipv6.address=none raw.dnsmasq=no-resolv');
   prepareApp(daemon, 'box');
-  incus('launch app one -n routes0 -c ingress.routes=shop.lan,both.lan,*.wild.lan');
-  incus('launch app two -n routes1 -c ingress.routes=shop.lan/api,both.lan,exact.wild.lan');
+  incus('launch app one -n routes0 -c ingress.routes=shop.lan,both.lan,*.wild.lan -c ingress.routes.shop.lan.allow=any');
+  incus('launch app two -n routes1 -c ingress.routes=shop.lan/api,both.lan,exact.wild.lan -c ingress.routes.exact.wild.lan.allow=any');
   incus('init app idle -n routes0 -c ingress.routes=idle.lan');
 });
 afterAll(() => daemon.dispose());

@@ -66,6 +66,8 @@ test('a host cannot be changed so that its lock stays behind', () => {
   const stored = configOf('a.lan', { password: 'a:b' });
   expect(routeKeysError({ ...stored, 'ingress.routes': 'b.lan' }, stored, 'instance')).toContain('would lose its route');
   expect(routeKeysError({ ...stored, ...configOf('b.lan', { password: 'a:long enough now' }) }, stored, 'instance')).toBeUndefined();
+  const open = configOf('a.lan', { allow: 'any' });
+  expect(routeKeysError({ ...open, 'ingress.routes': 'b.lan' }, open, 'instance')).toBeUndefined();
   expect(routeKeysError({ ...stored, 'ingress.routes': '' }, stored, 'instance')).toBeUndefined();
 });
 

@@ -16,6 +16,7 @@ import {
   type RouteSpec,
 } from './route-config.js';
 import { CONSOLE_TARGET, givenOptions, isTargetOption, LOCK_OPTIONS, parseRedirect, type RouteOptionName } from './route-options.js';
+import { isLocking } from './route-locks.js';
 import { weakPasswordError } from './route-passwords.js';
 import { linesOf } from './value-parts.js';
 
@@ -90,8 +91,8 @@ function lockLeftBehind(config: ConfigMap, before: readonly RouteSpec[], after: 
   const added = routesExcept(after, before);
   const lacking = LOCK_OPTIONS.filter((option) => added.some(({ options }) => !options?.[option] && !options?.redirect));
   return routesExcept(before, after)
-    .flatMap((route) => lacking.map((option) => optionKey(routeName(route), option)))
-    .find((key) => config[key]);
+    .flatMap((route) => lacking.map((option) => ({ option, key: optionKey(routeName(route), option) })))
+    .find(({ option, key }) => isLocking(option, config[key]))?.key;
 }
 
 const addedLines = (after: string | undefined, before: string | undefined): string =>
