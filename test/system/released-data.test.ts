@@ -65,9 +65,7 @@ describe.each(versionsWith('server'))('what version %s stored', (version) => {
     const ours = { client: 'ours' } as const;
     try {
       await daemon.launch();
-      // The CA of routes is signed again with name constraints. The test of routes shows that its former certificate still works.
-      const kept = Object.entries(facts).filter(([path]) => path !== '/1.0/x-route-ca');
-      for (const [path, before] of kept) expectKept(JSON.parse(daemon.ok(['query', path], ours)), before, path);
+      for (const [path, before] of Object.entries(facts)) expectKept(JSON.parse(daemon.ok(['query', path], ours)), before, path);
 
       expect(daemon.ok(['file', 'pull', 'one/root/second', '-'], ours)).not.toBe('');
       daemon.ok(['snapshot', 'restore', 'one', 'before'], ours);
@@ -281,7 +279,9 @@ describe.each(versionsWith('routes'))('the routes and restrictions of version %s
   }
 
   test('each route is served with its certificate, and the egress list refuses other names', async () => {
-    expectFacts(daemon, facts);
+    // The CA is signed again with name constraints. Its former certificate still works below.
+    const { '/1.0/x-route-ca': _ca, ...kept } = facts;
+    expectFacts(daemon, kept);
     ok(daemon, 'stack start site');
     for (const [host, ca] of Object.entries({ 'site.localhost': 'routes-ca.crt', 'own.localhost': 'own.crt' }))
       await until(() => download(host, ca) === 'image 1\n', 30_000, `the route of ${host}`);
