@@ -4,7 +4,7 @@
  * Runs a program with only what the options give it. `libs/drivers/src/host/programs/sandbox.ts` explains them. The process keeps its
  * PID, and exits with 125 if it cannot be confined.
  *
- *   user=UID:GID  capabilities=MASK  network  unix-sockets
+ *   user=UID:GID  capabilities=MASK  network  unix-sockets  signals
  *   read=PATH  write=PATH  own=PATH  tree=PATH     what its root directory has. A missing path is left out.
  *   host=read|write  hide=PATH                     the host's root directory instead of an empty one
  */
@@ -49,7 +49,7 @@ static struct {
 	uid_t uid;
 	gid_t gid;
 	uint64_t capabilities;
-	bool has_network, has_unix_sockets;
+	bool has_network, has_unix_sockets, has_signals;
 	const char *host;
 	struct grant *grants;
 	size_t count;
@@ -94,6 +94,8 @@ static int parse(int argc, char **argv)
 			sandbox.has_network = true;
 		else if (strcmp(word, "unix-sockets") == 0)
 			sandbox.has_unix_sockets = true;
+		else if (strcmp(word, "signals") == 0)
+			sandbox.has_signals = true;
 		else if (strncmp(word, "host=", 5) == 0)
 			sandbox.host = word + 5;
 		else if (strncmp(word, "capabilities=", 13) == 0)
@@ -315,7 +317,8 @@ int command_sandbox(int argc, char **argv)
 	at = parse(argc, argv);
 	confine_files();
 	confine_user();
-	confine_signals();
+	if (!sandbox.has_signals)
+		confine_signals();
 	if (filter_calls((struct allowed_calls){ .network = sandbox.has_network,
 						 .unix_sockets = sandbox.has_unix_sockets,
 						 .special_files = sandbox.uid == 0,

@@ -15,7 +15,8 @@ export async function resticConfinement(
   home: string,
   { capabilities = [], writes = [], unixSockets = false }: Pick<Confinement, 'capabilities' | 'writes' | 'unixSockets'>,
 ): Promise<Confinement> {
-  const local = { user: 'root', capabilities, writes, unixSockets } as const;
+  // restic signals the holder of a lock to see whether it lives. If that failed, `unlock` would remove the locks of running jobs.
+  const local = { user: 'root', capabilities, writes, unixSockets, signals: true } as const;
   // A directory may belong to a different user.
   if (url.startsWith('/')) return { ...local, capabilities: [...capabilities, 'dac_override'], writes: [...writes, url] };
   const [backEnd = ''] = url.split(':');

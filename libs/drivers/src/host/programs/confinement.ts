@@ -43,6 +43,8 @@ export interface Confinement {
   /** TCP and UDP, also to the loopback, with the host's resolver and CAs. */
   readonly network?: boolean;
   readonly unixSockets?: boolean;
+  /** It may signal the other processes of its user. */
+  readonly signals?: boolean;
   /** A single file that only root can read is copied for the user. */
   readonly reads?: readonly string[];
   readonly writes?: readonly string[];
@@ -84,6 +86,7 @@ export function sandboxOptions(confinement: Confinement, program: string, ownFol
     ...[`user=${USERS[user]}:${user === 'root' ? 0 : NOBODY}`, `capabilities=${mask}`],
     ...(network ? ['network'] : []),
     ...(unixSockets ? ['unix-sockets'] : []),
+    ...(confinement.signals === true ? ['signals'] : []),
     ...(host === undefined ? [] : [`host=${host}`, ...each('hide', [...HIDDEN, ...ownFolders])]),
     ...each('read', [...system, program, ...librariesOf(program, ownFolders), ...reads]),
     ...[...each('write', confinement.writes), ...each('own', confinement.owns), ...each('tree', confinement.trees)],

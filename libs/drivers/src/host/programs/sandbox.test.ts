@@ -62,6 +62,7 @@ describeIf(process.getuid?.() === 0 && sandbox.sidecar !== '', 'needs root and t
 
   testIf(SCOPES_SIGNALS, 'needs Linux 6.12')('signals only its own processes, also as root', async () => {
     await expectOnly({ user: 'root' }, ['kill -0 $$'], [`kill -0 ${process.pid}`]);
+    await expectOnly({ user: 'root', signals: true }, [`kill -0 ${process.pid}`], []);
   });
 
   test('reaches only the files of its confinement', async () => {
