@@ -174,6 +174,13 @@ test('a slow reader gets all output of a script that exits with 127', () => {
   );
 });
 
+test('a reader that begins after the job has ended gets the output that its pipe did not hold', () => {
+  const reader = 'read -r first; while "$0" list late -f csv | grep -q late; do :; done; tail -n 1';
+  const script = `"$0" run tiny --name late -- seq 14000 | { ${reader}; }`;
+  const options = { env: { ...process.env, ...env }, encoding: 'utf8', stdio: 'pipe' } as const;
+  expect(execFileSync('sh', ['-c', script, join(ROOT, 'bin/incus')], options)).toBe('14000\n');
+});
+
 test('a detached command waits for an attached reader, but not for ever', async () => {
   const size = 8 * 1024 ** 2;
   await incus.instances.launch({ name: 'box', image: 'tiny' });

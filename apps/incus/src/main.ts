@@ -1,6 +1,9 @@
+import { streamedOutputWritten } from './output/stdio.js';
 import { report, run } from './program/run.js';
 
-run(process.argv.slice(2)).then(
-  (code) => process.exit(code),
-  (error: unknown) => process.exit(report(error)),
-);
+run(process.argv.slice(2))
+  .finally(streamedOutputWritten)
+  .then(
+    (code) => process.exit(code),
+    (error: unknown) => process.exit(report(error)),
+  );

@@ -1,4 +1,5 @@
 import { writeSync } from 'node:fs';
+import type { Writable } from 'node:stream';
 import { isatty } from 'node:tty';
 import { withLocalTimes } from './dates.js';
 import { systemErrorText } from './system-error.js';
@@ -59,8 +60,17 @@ export function exitOnWriteError(fd: number, error: unknown): never {
   return process.exit(1);
 }
 
+let streamed: readonly Writable[] = [];
+
+/** Node queues what a full pipe does not take, and `process.exit` would drop it. */
+export async function streamedOutputWritten(): Promise<void> {
+  const queued = streamed.filter(({ writableLength }) => writableLength > 0);
+  await Promise.all(queued.map((stream) => new Promise((resolve) => void stream.write('', resolve))));
+}
+
 /** For commands that stream to process.stdout: its reader may go away at any time. */
 export function exitOnClosedOutput(): void {
+  streamed = [process.stdout, process.stderr];
   process.stdout.on('error', (error) => exitOnWriteError(1, error));
   process.stderr.on('error', (error) => exitOnWriteError(2, error));
 }
