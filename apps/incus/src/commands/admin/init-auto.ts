@@ -35,7 +35,9 @@ export async function preseedOfFlags(client: IncusClient, server: Server, flags:
   if (pools.length > 0 && askedForStorage) throw new Error('Storage has already been configured');
   const devices: Devices = {};
   const pool = pools.length === 0 ? await firstPool(client, server, flags) : undefined;
-  if (pool !== undefined) devices['root'] = { type: 'disk', path: '/', pool: pool.name };
+  // An earlier `--minimal` may have failed after it had created its pool.
+  const isResumed = flags.minimal && pools.join() === '/1.0/storage-pools/default' && !(await hasDevice(client, 'disk'));
+  if (pool !== undefined || isResumed) devices['root'] = { type: 'disk', path: '/', pool: pool?.name ?? 'default' };
   const network = (await needsNetwork(client)) ? newNetwork(kind ?? freeBridge()) : undefined;
   if (network !== undefined) devices['eth0'] = { type: 'nic', network: network.name, name: 'eth0' };
   const profile = { config: {}, description: '', devices, name: 'default', Project: 'default' };
@@ -121,9 +123,13 @@ const poolPost = (name: string, driver: string, config: Record<string, string>):
 /** Not where there is a managed network already, or where the default profile has a NIC. */
 async function needsNetwork(client: IncusClient): Promise<boolean> {
   const networks = (await retrieve('networks', client.get<Network[] | null>('/1.0/networks', { query: { recursion: 1 } }))) ?? [];
-  if (networks.some((network) => network.managed)) return false;
+  return !networks.some((network) => network.managed) && !(await hasDevice(client, 'nic'));
+}
+
+/** In the default profile. */
+async function hasDevice(client: IncusClient, type: string): Promise<boolean> {
   const profile = await ifFound(client.get<Profile>('/1.0/profiles/default'));
-  return !Object.values(profile?.value.devices ?? {}).some((device) => device['type'] === 'nic');
+  return Object.values(profile?.value.devices ?? {}).some((device) => device['type'] === type);
 }
 
 const newNetwork = ({ name, type }: NewNetwork): InitNetworksProjectPost => ({

@@ -63,7 +63,6 @@ export interface NicRecord extends Pick<InstanceRecord, 'project' | 'name' | 'lo
   readonly uuid: string;
   readonly hwaddr: string;
   readonly addresses: string;
-  readonly power: string;
 }
 
 /** The tables and conditions that give the devices `d` of instances, and those that they have by the row `u` of a profile. */
@@ -103,8 +102,7 @@ const nics = (view: View, { own, inherited }: NicSources, ...params: readonly st
     .all<Omit<NicRecord, 'options'> & { readonly options: string }>(
       `SELECT i.id AS instanceId, pr.name AS project, i.name, n.name AS location, nic.device, nic.options,
          ${instanceKey("'volatile.uuid'")} AS uuid, ${instanceKey("'volatile.' || nic.device || '.hwaddr'")} AS hwaddr,
-         ${instanceKey("'volatile.' || nic.device || '.last_state.ip_addresses'")} AS addresses,
-         ${instanceKey("'volatile.last_state.power'")} AS power
+         ${instanceKey("'volatile.' || nic.device || '.last_state.ip_addresses'")} AS addresses
        FROM (
          SELECT d.instance_id, d.name AS device, ${configJson('instances_devices_config', 'instance_device_id', 'd.id')} AS options
            FROM ${own}

@@ -15,6 +15,7 @@ import {
   SHARE_OF_PROJECT,
   trackProject,
   UNAVAILABLE,
+  since,
 } from './config-words.js';
 import { type TargetTrust, trustFile } from './target-trust.js';
 
@@ -75,13 +76,14 @@ const OR_TO_SIBLING = [
   `server retry unix@/${RETRY_SOCKET} send-proxy-v2 pool-max-conn 0`,
 ];
 
-/** HAProxy compares the certificate with the name that it has sent, and without one with none. */
+/** HAProxy compares the certificate with the name that it has sent, and without one with none. Since 3.3 it sends one by default. */
 export function verifiedSection(id: string, { name }: TargetTrust): string[] {
   const sni = name === ANY_NAME ? '' : ` sni ${name === '' ? 'var(txn.host)' : `str(${name})`}`;
   const verified = `0.0.0.0:0 ssl verify required ca-file ${trustFile(id)} no-ssl-reuse${sni}`;
   return section(`backend verified-${id}`, [
     'retries 1',
     ...connect(),
+    ...(name === ANY_NAME ? since('3.3', 'default-server no-sni-auto') : []),
     'use-server h2 if { var(txn.route),field(7,|) -m str h2 }',
     'use-server https if TRUE',
     `server https ${verified} alpn http/1.1`,
