@@ -27,7 +27,7 @@ const greedyFiles = (file: string): Readonly<Record<string, string>> => ({
 
 function createProject(name: string): void {
   const quotas = Object.entries(QUOTAS).map(([key, value]) => `-c limits.${key}=${value}`);
-  server.admin.ok(`incus project create ${name} -c restricted=true ${quotas.join(' ')}
+  server.admin.ok(`incus project create ${name} -c restricted=true -c restricted.images.servers=localhost:${registry.port} ${quotas.join(' ')}
     incus profile device add default root disk path=/ pool=default --project ${name}
     incus profile device add default eth0 nic network=incusbr0 --project ${name}`);
 }

@@ -23,7 +23,7 @@ afterAll(async () => {
 test("the colleague's client protects a stack, and ends when a different member takes the project back", () => {
   const [admin, laptop] = [cluster.shellOn('m1'), cluster.shellOn('m1')];
   const asAnn = (script: string): string => `${cluster.onLan} sh -ec '${script}'`;
-  const invitation = admin.ok('incus network create apps; incus project share team ann --disk none --network apps');
+  const invitation = admin.ok(`incus project share team ann --disk none --config restricted.images.servers=localhost:${registry.port}`);
   laptop.ok(asAnn(shownIn(invitation, /(incus remote add .*)/)));
   laptop.write('compose.yaml', `name: shop\nservices:\n  web: { image: ${shopImage(registry)}, restart: always }\n`);
   admin.ok(shownIn(laptop.refused(asAnn('incus stack up; incus protection enable shop')), /administrator to run "(.*?)"/));

@@ -53,7 +53,7 @@ afterAll(async () => {
 test('on the command line, the colleague needs no administrator after the invitation', async () => {
   const { admin } = server;
   const host = 'shop.ann.internal';
-  const share = 'incus project share team ann --memory 2GiB --domain ann.internal';
+  const share = `incus project share team ann --memory 2GiB --domain ann.internal --config restricted.networks.reach=127.0.0.1:${registry.port}`;
   expect(admin.ok(`${share} --dry-run`)).toContain('Create project "team"');
   admin.refused('incus project show team');
   const laptop = server.newShell();
@@ -106,6 +106,7 @@ withBrowser('in the browser', () => {
       await admin.sees('Send these to bob');
     });
 
+    server.admin.ok(`incus project set web restricted.images.servers=localhost:${registry.port}`);
     const bob = await server.stranger(await shownLink());
     await admin.click('Done');
     await step(bob, 'the first login', () => bob.sees('You have no recovery codes'));

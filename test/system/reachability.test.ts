@@ -13,6 +13,8 @@ let server: SingleServer;
 const admin = (script: string): Promise<string> => server.matrix.admin(script);
 const refusal = (command: string): Promise<string> => admin(`if ${command} 2>&1; then exit 1; fi`);
 const addressOf = (guest: string): Promise<string> => admin(`incus list ${guest} -f csv -c 4 | cut -d' ' -f1`);
+const inNetworkOf = (guest: string): string =>
+  `nsenter --net --target "$(incus query '/1.0/instances/${guest}/state?project=ci' | jq .pid)"`;
 
 async function untilOpens(...cells: string[]): Promise<void> {
   const probe = await server.matrix.probe();
@@ -58,7 +60,7 @@ test('a grant opens what it names, also for running guests', async () => {
 
 test("a tenant's guest gets no address of a neighbour, by its own means or by its configuration", async () => {
   const [victim, own] = [await addressOf('mine-web'), await addressOf('ci$ --project ci')];
-  const inGuest = `nsenter --net --target "$(incus query '/1.0/instances/ci/state?project=ci' | jq .pid)"`;
+  const inGuest = inNetworkOf('ci');
   const from = (address: string): string =>
     `${inGuest} curl -qs --noproxy '*' -m 2 --interface ${address} http://203.0.113.9:9100/ || true`;
   await admin(`${inGuest} ip address add ${victim}/32 dev eth0; ${inGuest} busybox arping -U -c 1 -s ${victim} -I eth0 ${victim}`);
@@ -68,6 +70,27 @@ test("a tenant's guest gets no address of a neighbour, by its own means or by it
   expect(await refusal(`incus config device override ci eth0 ipv4.address=${victim} --project ci`)).toContain(
     'in use outside this project',
   );
+});
+
+test("a tenant's new guest on a bridge can use the address that it gets", async () => {
+  await admin('incus launch -q local:box:1 fresh --project ci');
+  const fetch = `${inNetworkOf('fresh')} curl -qs --noproxy '*' -m 2 http://203.0.113.9:9100/ || true`;
+  await until(async () => (await admin(fetch)) === 'reached', 4_000, 'the public page');
+  await admin('incus delete --force fresh --project ci');
+});
+
+test('a guest loses a NIC on the LAN when its project is restricted, and gets it back with the grant', async () => {
+  await admin(`incus network create lan --type macvlan parent=eth0
+    incus project set ci restricted.devices.nic=allow; incus network attach lan ci eth1 eth1 --project ci`);
+  const becomes = (links: string): Promise<void> =>
+    until(async () => (await admin('incus exec ci --project ci -- ls /sys/class/net | grep eth | paste -s')) === links, 20_000, links);
+  await admin('incus project unset ci restricted.devices.nic');
+  await becomes('eth0');
+  await server.daemon.stop();
+  await server.daemon.launch();
+  await admin('incus config set ci user.note=changed --project ci; incus project set ci restricted.networks.access=incusbr0,lan');
+  await becomes('eth0\teth1');
+  await admin('incus network detach lan ci eth1 --project ci; incus project unset ci restricted.networks.access');
 });
 
 test('a network on the LAN needs a grant, and so does a download from there', async () => {

@@ -36,6 +36,9 @@ export const NETWORK_PLANS: Readonly<Record<string, Plan>> = {
     steps: [{ at: 'incus config device set web eth0 security.acls', kernelLacks: /needs a kernel with connection tracking/ }],
   },
   'docs/networks/egress.md': { setup: `${WITH_LAN}; incus launch debian agent --network lan; incus project create ci` },
+  'docs/networks/closed-projects.md': {
+    setup: `${WITH_LAN}; incus network create office ipv4.address=none ipv6.address=none; incus project create team -c restricted=true`,
+  },
   'docs/networks/bgp.md': { setup: WITH_LAN },
   'docs/networks/dns-zones.md': { setup: WITH_LAN },
   'docs/networks/mesh.md': {

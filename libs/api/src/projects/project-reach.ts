@@ -51,7 +51,9 @@ interface Network {
 /** Whether the host sees all traffic of the network's guests, and knows their addresses. */
 export function isClosable({ type, config }: Network): boolean {
   const hasSubnet = ['ipv4.address', 'ipv6.address'].some((key) => parseCidr(config[key] ?? '') !== undefined);
-  return type === 'mesh' || (type === 'bridge' && hasSubnet && !usesOpenVSwitch(config));
+  const hasOtherRouter = parseIp(config['ipv4.dhcp.gateway'] ?? '') !== undefined;
+  const hasTunnels = Object.keys(config).some((key) => key.startsWith('tunnel.'));
+  return type === 'mesh' || (type === 'bridge' && hasSubnet && !hasOtherRouter && !hasTunnels && !usesOpenVSwitch(config));
 }
 
 /** Whether a network of the project `default` would lead the project's guests past the host's firewall without a grant. */

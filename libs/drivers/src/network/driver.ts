@@ -65,7 +65,7 @@ export interface NicReservation {
    * in the configuration, the driver picks one and keeps it.
    */
   readonly pin?: readonly (4 | 6)[];
-  /** It gets no fixed address that a guest of a different project has. */
+  /** Of a restricted project. It keeps what was once picked for it, and gets no fixed address that a different project has. */
   readonly isGuarded?: boolean;
   /** For an instance that is being created: fixed addresses that another NIC has stay with that NIC. */
   readonly yields?: boolean;

@@ -25,6 +25,8 @@ import { disksOf, untilLate } from '../../core/stalls.js';
 import { LOCK_TIMEOUT_MS } from '../../core/changes/lock-wait.js';
 
 const RETRY_MS = 10_000;
+const NETWORK_KEYS = /^(security\.acls|tunnel\.|ipv4\.dhcp\.gateway)/;
+const PROJECT_KEYS = /^restricted($|\.networks\.|\.devices\.nic)/;
 
 /**
  * Applies ACLs and the restrictions of projects to the NICs of running instances: after each change, and at the start of the
@@ -91,7 +93,7 @@ export class InstanceAclsReconciler implements AclEnforcer {
       if (after === undefined) this.changedAt.delete(Number(before?.['id']));
       else this.changedAt.set(Number(after['id']), revision);
     }
-    if (ofAcls.length > 0 || changes.some(changesRules)) return this.reconcileInBackground();
+    if (ofAcls.length > 0 || changesRules(changes)) return this.reconcileInBackground();
     // A NIC that is hot-plugged into a mesh network gets its addresses only with the commit.
     const addressed = new Set(changes.flatMap(({ table, after }) => (table === 'mesh_ports' ? Number(after?.['instance_id']) : [])));
     for (const id of addressed)
@@ -181,11 +183,19 @@ export class InstanceAclsReconciler implements AclEnforcer {
   }
 }
 
-/** Whether the rules of NICs are made from this row, apart from ACLs. Those of relays have the addresses of address sets. */
-function changesRules({ table, before, after }: Commit['changes'][number]): boolean {
-  const key = String((after ?? before)?.['key']);
-  if (table === 'networks_config') return SERVER_KEYS.has(key) || key.startsWith('security.acls');
-  return table === 'networks_address_sets' || (table === 'projects_config' && /^restricted($|\.networks\.)/.test(key));
+/** Whether the rules of running NICs are made from these rows, apart from ACLs. Those of relays have the addresses of address sets. */
+function changesRules(changes: Commit['changes']): boolean {
+  // No NIC runs in a network or a project that is created or deleted.
+  const unused = (owners: string): ReadonlySet<unknown> =>
+    new Set(changes.flatMap(({ table, before, after }) => (table === owners && !(before && after) ? (after ?? before)?.['id'] : [])));
+  const [networks, projects] = [unused('networks'), unused('projects')];
+  return changes.some(({ table, before, after }) => {
+    const row = after ?? before ?? {};
+    const key = String(row['key']);
+    if (table === 'networks_config') return !networks.has(row['network_id']) && (SERVER_KEYS.has(key) || NETWORK_KEYS.test(key));
+    if (table === 'projects_config') return !projects.has(row['project_id']) && PROJECT_KEYS.test(key);
+    return table === 'networks_address_sets';
+  });
 }
 
 const objectOf = ({ project, name }: InstanceRecord): AppliedObject => ({ type: 'instance', project, name });

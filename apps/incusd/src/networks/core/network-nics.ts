@@ -37,13 +37,6 @@ export const withFixedAddress = (nic: Readonly<Record<string, string>>): Readonl
   'security.ipv4_filtering': 'true',
 });
 
-/** For a NIC of a restricted project. Its filter needs fixed addresses, but only while it runs: stopped instances may outnumber them. */
-export const guarded = (nic: NicReservation, isRunning: boolean): NicReservation => ({
-  ...nic,
-  isGuarded: true,
-  pin: isRunning ? ([4, 6] as const).filter((family) => !nic.config?.[`ipv${family}.address`]) : (nic.pin ?? []),
-});
-
 const address = (text: string | undefined): string | undefined =>
   text === undefined || text === '' || text === 'none' ? undefined : withoutPrefix(text);
 
@@ -87,11 +80,12 @@ const limitsOf = (view: View): Limits => ({
 });
 
 function described(records: readonly NicRecord[], { limited, guardedProjects }: Limits): NetworkNic[] {
-  const nics = records.map(({ instanceId, device, options, uuid, hwaddr, addresses, power, ...instance }) => {
+  const nics = records.map(({ instanceId, device, options, uuid, hwaddr, addresses, ...instance }) => {
     const expandedConfig = { 'volatile.uuid': uuid, [`volatile.${device}.hwaddr`]: hwaddr, [nicAddressesKey(device)]: addresses };
     const nic = reservationOf({ ...instance, expandedConfig }, device, limited.has(instanceId) ? withFixedAddress(options) : options);
     return {
-      ...(guardedProjects.has(instance.project) ? guarded(nic, power === 'RUNNING') : nic),
+      ...nic,
+      ...(guardedProjects.has(instance.project) && { isGuarded: true }),
       ...{ instanceId, hostname: instance.name, project: instance.project, location: instance.location },
     };
   });

@@ -14,7 +14,7 @@ import { aclPolicy } from '@incus/drivers/network/firewall/acl-rules.js';
 import { allowedNets, type NicRules, wantsFilter } from '@incus/drivers/network/firewall/nic-filter.js';
 import { capabilitiesOf, getNetworkType } from '@incus/drivers/network/registry.js';
 import { StoreOf } from '../../core/store.port.js';
-import { guarded, reservationOf, withFixedAddress } from '../core/network-nics.js';
+import { reservationOf, withFixedAddress } from '../core/network-nics.js';
 import { type NetworkDrivers, NetworkDriversOf, networkDriver } from '../network-drivers.port.js';
 import { NetworkSpecs } from '../reconcile/network-specs.js';
 import { AddressSetsHere } from '../rules/address-sets-here.js';
@@ -55,7 +55,7 @@ export class NicFirewall {
     if (!wantsFilter(device) && closed === undefined && relays.length === 0) return undefined;
 
     const nic = reservationOf(instance, name, device);
-    const addresses = await this.addressesOf(isGuarded ? guarded(nic, true) : nic, network);
+    const addresses = await this.addressesOf(isGuarded ? { ...nic, isGuarded } : nic, network);
     // If the network has no address for the NIC, the filter allows none.
     const fixed = { ...device, 'ipv4.address': addresses.ipv4 ?? 'none', 'ipv6.address': addresses.ipv6 ?? 'none' };
     const lists = await this.store.read((view) => namedAcls(view, effectiveProjectOf(project, 'networks'), device['security.acls']));

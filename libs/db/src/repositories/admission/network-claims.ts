@@ -9,7 +9,7 @@ import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js
 import { isClosedStackNetwork } from '@incus/api/server/stack-networks.js';
 import type { View } from '../../store/store.js';
 import { findNetwork } from '../networks/networks.repository.js';
-import { effectiveProject, effectiveProjectOf, findProject, type ProjectRecord } from '../projects/projects.repository.js';
+import { effectiveProject, effectiveProjectOf, findProject } from '../projects/projects.repository.js';
 
 const NETWORK = `SELECT 1 FROM networks n JOIN projects p ON p.id = n.project_id WHERE n.name = ? AND p.name IN (?, 'default')`;
 
@@ -41,16 +41,23 @@ export function refuseClosedNetworks(view: View, projectName: string, before: De
       throw invalid(
         `Network not allowed in project: ${quote(name)} belongs to a stack. An administrator can list it in restricted.networks.access, with all other networks of the project`,
       );
-    requireNetworkGrant(view, project, name);
+    requireNetworkGrant(view, projectName, name);
   }
 }
 
-/** @throws Fault `invalid` for a network on which the host cannot keep the guests of a restricted project closed */
-export function requireNetworkGrant(view: View, project: ProjectRecord, name: string): void {
-  const network = effectiveProjectOf(project, 'networks') === 'default' ? findNetwork(view, '', 'default', name) : undefined;
-  if (network === undefined || !needsNetworkGrant(project.config, network)) return;
+/** Whether it is a network on which the host cannot keep the guests of a restricted project closed, and nobody has allowed that. */
+export function lacksNetworkGrant(view: View, projectName: string, name: string): boolean {
+  const project = findProject(view, projectName);
+  if (project === undefined || !isRestrictedProject(project.config) || effectiveProjectOf(project, 'networks') !== 'default') return false;
+  const network = findNetwork(view, '', 'default', name);
+  return network !== undefined && needsNetworkGrant(project.config, network);
+}
+
+/** @throws Fault `invalid` */
+export function requireNetworkGrant(view: View, project: string, name: string): void {
+  if (!lacksNetworkGrant(view, project, name)) return;
   throw invalid(
     `Network not allowed in project: on ${quote(name)}, its guests would reach all that this network reaches. An administrator can list it in restricted.networks.access, with all other networks of the project`,
-    restrictedBy(project.name, ['restricted.networks.access']),
+    restrictedBy(project, ['restricted.networks.access']),
   );
 }

@@ -11,8 +11,11 @@ export const NEVER_REACHED = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '224
 /** This host, a site's own NAT64, and unique local, link-local and multicast addresses. */
 const PRIVATE_IPV6 = ['::/64', '64:ff9b:1::/48', 'fc00::/6'];
 
+/** DHCPv6 gives out single addresses of the LAN's prefix. */
 export const hostSubnets = (): string[] =>
-  Object.values(networkInterfaces()).flatMap((addresses = []) => addresses.map(({ cidr, address }) => cidr ?? address));
+  Object.values(networkInterfaces()).flatMap((addresses = []) =>
+    addresses.map(({ cidr, address }) => (cidr ?? address).replace(/\/128$/, '/64')),
+  );
 
 /**
  * A LAN may have public addresses, as is usual with IPv6. So the subnets of the host's interfaces count too.

@@ -6,6 +6,7 @@ import type { DnsmasqPaths } from './dnsmasq-args.js';
 import type { NicReservation } from '../driver.js';
 import type { LeaseReader } from './lease-reader.js';
 import { parseLeaseFile } from './leases.js';
+import { leaseNameOf } from './project-names.js';
 import { parseRange, type IpRange } from '../config/network-rules.js';
 import { unlessMissing } from '../links/link-files.js';
 import { readdir, readFile } from '../../host/lanes/files.js';
@@ -36,12 +37,13 @@ function isValid(address: IpAddress, subnet: FamilySettings, ranges: readonly Ip
 /**
  * A fixed address for a NIC that may use no other: the one it has, else its SLAAC address (IPv6), else the first free
  * one of the DHCP ranges.
- * @returns undefined when the network has no DHCP in this family.
+ * @returns undefined when the network gives out no addresses of this family.
  * @throws Fault `internal` when the ranges are used up.
  */
 export function allocateAddress(settings: BridgeSettings, family: IpFamily, hwaddr: string, taken: Allocations): IpAddress | undefined {
   const net = family === 4 ? settings.ipv4 : settings.ipv6;
-  if (net === undefined || !net.dhcp) return undefined;
+  if (net === undefined) return undefined;
+  if (!net.dhcp) return family === 6 && settings.advertises ? eui64Address(net.subnet, hwaddr) : undefined;
   const ranges = rangesOf(settings, family);
   for (const current of [taken.own, taken.leased]) if (current !== undefined && isValid(current, net, ranges)) return current;
   const gateway = net.gateway.address.value;
@@ -120,6 +122,19 @@ export function yielded(nic: NicReservation, { reserved }: NetworkAddresses): Ni
   return { ...nic, ipv4: kept('ipv4'), ipv6: kept('ipv6') };
 }
 
+/** Gives a NIC the addresses of its own hosts file, where its configuration has none. It needs no pin for those, or for an absent family. */
+export function withKeptAddresses(settings: BridgeSettings, nic: NicReservation, own: ReturnType<typeof parseHostLine>): NicReservation {
+  const kept = (family: IpFamily): string | undefined => {
+    const field = family === 4 ? 'ipv4' : 'ipv6';
+    const [address, net] = [parseIp(own[field] ?? ''), settings[field]];
+    if (nic.config?.[`${field}.address`] || own.hwaddr !== nic.hwaddr.toLowerCase()) return nic[field];
+    return address && net && isValid(address, net, rangesOf(settings, family)) ? own[field] : nic[field];
+  };
+  const [ipv4, ipv6] = [kept(4), kept(6)];
+  const pin = (nic.pin ?? []).filter((family) => (family === 4 ? settings.ipv4 && !ipv4 : settings.ipv6 && !ipv6));
+  return { ...nic, ipv4, ipv6, pin };
+}
+
 /** Gives a NIC the addresses it is pinned to, where its configuration has none. */
 export function pinAddresses(settings: BridgeSettings, nic: NicReservation, there: NetworkAddresses): NicReservation {
   const key = hostFileName(nic);
@@ -134,7 +149,10 @@ export function pinAddresses(settings: BridgeSettings, nic: NicReservation, ther
     if (nic[field] !== undefined || nic.pin?.includes(family) !== true) return nic[field];
     const others = [...there.reserved].filter(([name]) => name !== key).flatMap(([, host]) => value(host[field]));
     const leases = there.leases.filter((lease) => lease.address.includes(':') === (family === 6));
-    const leased = family === 4 ? leases.find((lease) => lease.hwaddr === hwaddr)?.address : undefined;
+    // A lease of DHCPv6 has no MAC address.
+    const leased = leases.find((lease) =>
+      family === 4 ? lease.hwaddr === hwaddr : lease.hostname === leaseNameOf(nic.instanceKey),
+    )?.address;
     const used = new Set([...others, ...leases.flatMap((lease) => value(lease.address))]);
     const address = allocateAddress(settings, family, hwaddr, { own: parseIp(own?.[field] ?? ''), leased: parseIp(leased ?? ''), used });
     return address === undefined ? undefined : formatIp(address);

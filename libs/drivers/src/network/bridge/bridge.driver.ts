@@ -11,7 +11,15 @@ import { rulesetOf } from '../firewall/nft-network.js';
 import { interfaceState } from '../links/interface-state.js';
 import { exists } from '../links/link-files.js';
 import { writeFile } from '../../host/lanes/files.js';
-import { isRangeFull, pinAddresses, readAddresses, readReservation, sharesAddress, yielded } from './address-allocation.js';
+import {
+  isRangeFull,
+  pinAddresses,
+  readAddresses,
+  readReservation,
+  sharesAddress,
+  withKeptAddresses,
+  yielded,
+} from './address-allocation.js';
 import { checkBridgeAddresses } from './bridge-addresses.js';
 import { refuseForeignAddresses } from './foreign-addresses.js';
 import { enableHairpin } from './hairpin-ports.js';
@@ -216,8 +224,13 @@ export class BridgeDriver implements NetworkDriver {
   }
 
   /** Picks addresses for the NICs that are pinned to one. The hosts files are read only if there are such NICs. */
-  private async pin(name: string, settings: BridgeSettings, nics: readonly NicReservation[]): Promise<NicReservation[]> {
-    if (!nics.some((nic) => (nic.pin ?? []).length > 0)) return [...nics];
+  private async pin(name: string, settings: BridgeSettings, given: readonly NicReservation[]): Promise<NicReservation[]> {
+    const nics: NicReservation[] = [];
+    for (const nic of given) {
+      const own = nic.isGuarded === true ? await readReservation(this.host.paths(name), hostFileName(nic)) : undefined;
+      nics.push(own === undefined ? nic : withKeptAddresses(settings, nic, own));
+    }
+    if (!nics.some((nic) => (nic.pin ?? []).length > 0)) return nics;
     const there = await readAddresses(this.host.paths(name), this.host.dnsmasq(name).leaseFile);
     const reserved = new Map(there.reserved);
     const remember = (nic: NicReservation): void => {

@@ -19,8 +19,8 @@ export interface ClosedNic {
   readonly memberMacs?: string;
 }
 
-/** This bit of a packet's mark says that a closed NIC has sent it to an address that has no grant. */
-const CLOSED_MARK = 0x2000;
+/** Bits of a packet's mark: a closed NIC has sent it to the host without a grant; its destination has a grant. */
+const [CLOSED_MARK, GRANTED_MARK] = [0x400, 0x100];
 
 const FAMILIES = [
   { word: 'ip', type: 'ipv4_addr', isOf: (subnet: string) => !subnet.includes(':') },
@@ -38,11 +38,12 @@ const grantMatches = (grants: readonly Grant[]): string[] =>
     return port === undefined ? to : `${to} meta l4proto { tcp, udp } th dport ${port}`;
   });
 
-/** For the NIC's input chain, before any rule that accepts. @param from Matches the NIC's packets. */
-export const markingRules = (from: string, { grants }: ClosedNic): string[] => [
-  `${from} meta mark set meta mark | ${CLOSED_MARK}`,
-  ...grantMatches(grants).map((match) => `${from} ${match} meta mark set meta mark & ${~CLOSED_MARK >>> 0}`),
-];
+/** For a prerouting chain: with br_netfilter, NAT has changed the destination before the other hooks. @param from Matches the NIC's packets. */
+export const grantRules = (from: string, { grants }: ClosedNic): string[] =>
+  grantMatches(grants).map((match) => `${from} ${match} meta mark set meta mark | ${GRANTED_MARK}`);
+
+/** For the NIC's input chain, before any rule that accepts. */
+export const markingRule = (from: string): string => `${from} meta mark & ${GRANTED_MARK} == 0 meta mark set meta mark | ${CLOSED_MARK}`;
 
 const callersOf = (word: string): string => `closed_callers_${word}`;
 
@@ -55,8 +56,8 @@ export const callerSets = (): string[] =>
 
 const REPLIES = ['tcp flags & (ack | rst) != 0', 'icmp type { 0, 3 }', 'icmpv6 type { 1, 2, 129 }'];
 
-/** The rules of a chain that gets all frames of the NIC's bridge. A different member does not know the NIC, so it gets only replies. */
-export function portRules(port: string, { grants, peers, memberMacs }: ClosedNic): string[] {
+/** The rules of a chain to which the NIC's frames of both directions jump. A different member does not know the NIC, so it gets only replies. */
+export function portRules(port: string, { peers, memberMacs }: ClosedNic): string[] {
   const member = (side: 'saddr' | 'daddr'): string => `ether ${side} & ff:ff:ff:00:00:00 == ${memberMacs}:00:00:00`;
   const ofMembers = (rules: (word: string) => string): string[] =>
     memberMacs === undefined ? [] : FAMILIES.map(({ word }) => rules(word));
@@ -65,13 +66,13 @@ export function portRules(port: string, { grants, peers, memberMacs }: ClosedNic
       (word) =>
         `oifname "${port}" ${member('saddr')} meta l4proto udp update @${callersOf(word)} { ${word} saddr . ${word} daddr . udp sport . udp dport }`,
     ),
-    `iifname != "${port}" accept`,
-    'ether type arp accept',
-    'icmpv6 type { 135, 136 } accept',
-    ...grantMatches(grants).map((match) => `${match} accept`),
-    ...ofMembers((word) => `${member('daddr')} ${word} daddr . ${word} saddr . udp dport . udp sport @${callersOf(word)} accept`),
-    ...(memberMacs === undefined ? [] : [...REPLIES.map((reply) => `${member('daddr')} ${reply} accept`), `${member('daddr')} drop`]),
-    ...(peers === 'all' ? [] : ['group' in peers ? `oifgroup ${peers.group} accept` : `ether daddr @${peers.set} accept`, 'drop']),
+    `iifname != "${port}" return`,
+    'ether type arp return',
+    'icmpv6 type { 135, 136 } return',
+    `meta mark & ${GRANTED_MARK} != 0 return`,
+    ...ofMembers((word) => `${member('daddr')} ${word} daddr . ${word} saddr . udp dport . udp sport @${callersOf(word)} return`),
+    ...(memberMacs === undefined ? [] : [...REPLIES.map((reply) => `${member('daddr')} ${reply} return`), `${member('daddr')} drop`]),
+    ...(peers === 'all' ? [] : ['group' in peers ? `oifgroup ${peers.group} return` : `ether daddr @${peers.set} return`, 'drop']),
   ];
 }
 
@@ -92,7 +93,8 @@ const REFUSED = ['meta l4proto tcp reject with tcp reset', 'reject with icmpx ty
 
 /** @param internal The subnets that are not public. */
 export function closedGuestsRuleset(internal: readonly string[]): Ruleset {
-  const first = [`meta mark & ${CLOSED_MARK} == 0 accept`, 'ct direction reply accept'];
+  // Other programs may use the same bit on their interfaces.
+  const first = [`meta mark & ${CLOSED_MARK} == 0 accept`, `iifname != @${BRIDGES} accept`, 'ct direction reply accept'];
   const toBridge = 'fib daddr . iif type { local, broadcast, multicast }';
   const toHost = [
     ...first,

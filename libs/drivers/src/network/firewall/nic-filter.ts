@@ -3,7 +3,7 @@ import { faultFrom, invalid } from '@incus/base/fault.js';
 import { isTrue, listItems } from '@incus/api/values/go-text.js';
 import { type AclDirection, aclLines, type AclPolicy, type AclRule } from './acl-rules.js';
 import { eui64Address, formatCidr, formatIp, MAC, networkOf, parseCidr, type IpInterface } from '../addresses/ip-address.js';
-import { callerSets, type ClosedNic, markingRules, portRules } from './closed-guests.js';
+import { callerSets, type ClosedNic, grantRules, markingRule, portRules } from './closed-guests.js';
 import { BRIDGES, chain, dropChains, NFT_TABLE } from './nft-network.js';
 import { ownRules } from './own-rules.js';
 import type { NicEgress } from '../config/egress-spec.js';
@@ -195,15 +195,19 @@ export function nicFilterRuleset(filter: NicFilter): string {
     out: accessRules(filter, [to], FROM_HOST, false),
   };
   const { closed } = filter;
-  const marking = closed === undefined ? [] : markingRules(from.packets, closed);
+  const marking = closed === undefined ? [] : [markingRule(from.packets)];
+  const grants = closed === undefined ? [] : grantRules(from.packets, closed);
   const hasPortRules = closed !== undefined && (closed.peers !== 'all' || closed.memberMacs !== undefined);
+  // The kernel allows 1,024 chains at a hook, so these rules have none of their own.
+  const jumps = hasPortRules ? [from, to].map(({ packets }) => `${packets} jump closed.${name}`) : [];
   const lines = [
     ...clearLines(name),
     ...(closed?.memberMacs === undefined ? [] : callerSets()),
     `table bridge ${NFT_TABLE} {`,
-    ...(hasPortRules ? chain(`closed.${name}`, 'filter hook forward priority -195', portRules(filter.hostName, closed)) : []),
+    ...(hasPortRules ? chain(`closed.${name}`, undefined, portRules(filter.hostName, closed)) : []),
+    ...(grants.length > 0 ? chain(`grants.${name}`, 'filter hook prerouting priority -200', grants) : []),
     ...chain(`in.${name}`, 'filter hook input priority -200', [...marking, ...rules(filter, hwaddr, true), ...access.in]),
-    ...chain(`fwd.${name}`, 'filter hook forward priority -200', [...rules(filter, hwaddr, false), ...access.fwd]),
+    ...chain(`fwd.${name}`, 'filter hook forward priority -200', [...jumps, ...rules(filter, hwaddr, false), ...access.fwd]),
     ...(filter.acl === undefined ? [] : chain(`out.${name}`, 'filter hook output priority filter', access.out)),
     '}',
     ...relayLines(name, filter),
@@ -230,7 +234,10 @@ function relayLines(name: string, { relays }: NicRules): string[] {
 
 function clearLines(name: string): string[] {
   const named = (...prefixes: string[]): string[] => prefixes.map((prefix) => `${prefix}.${name}`);
-  return [...dropChains('bridge', named('in', 'fwd', 'out', 'closed')), ...dropChains('inet', named('networkrelays', 'nicrelays'))];
+  return [
+    ...dropChains('bridge', named('in', 'fwd', 'out', 'grants', 'closed')),
+    ...dropChains('inet', named('networkrelays', 'nicrelays')),
+  ];
 }
 
 export const nicFilterClearRuleset = (nic: Pick<NicFilter, 'instanceKey' | 'device'>): string =>

@@ -9,6 +9,8 @@ import { devicesOfType } from '../../core/device-selectors.js';
 import type { AdmissionRequest, InstanceActivity, ValidationRequest } from '../device-type.js';
 import { validateDevice } from '../validation-errors.js';
 import { refuseSharedName, refuseTakenAddresses } from './nic-conflicts.js';
+import { requireNetworkGrant } from '@incus/db/repositories/admission/network-claims.js';
+import { attachedNics } from './nic-selectors.js';
 
 type Device = ConfigMap | undefined;
 
@@ -38,8 +40,9 @@ export function refuseConflictingChange(view: View, { before, after: changed, to
   if (isEdit) refuseSharedName(view, after, (device) => (comesToNetwork(...nics(device)) ? 'add' : undefined));
 }
 
-/** Refuses a start while a NIC has an address or a DNS name that is in use. @throws Fault `conflict` */
+/** Refuses a start while a NIC lacks the grant for its network, or has an address or a DNS name that is in use. @throws Fault */
 export function refuseConflictingStart(view: View, instance: InstanceRecord, activity: InstanceActivity): void {
+  for (const [, { network }] of attachedNics(instance.expandedDevices)) if (network) requireNetworkGrant(view, instance.project, network);
   // Of two stopped instances the older one may start: a copy must not block the original.
   const isRival = ({ id }: InstanceRecord): boolean => id < instance.id || activity.isRunning(id);
   refuseTakenAddresses(view, instance, isRival, () => 'start');

@@ -10,12 +10,12 @@ import type { Store } from '@incus/db/store/store.js';
 import type { ContainerSpec, InstanceSpec, VmSpec } from '@incus/drivers/instance/spec/instance-spec.js';
 import type { NicReservation } from '@incus/drivers/network/driver.js';
 import { filtersAddresses } from '@incus/api/projects/project-reach.js';
-import { requireNetworkGrant } from '@incus/db/repositories/admission/network-claims.js';
-import { findProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
+import { lacksNetworkGrant } from '@incus/db/repositories/admission/network-claims.js';
+import { findProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { hasEgressList } from '@incus/db/repositories/networks/egress.repository.js';
 import { requireEgressEnforceable } from '@incus/db/repositories/admission/egress-rules.js';
 import type { NicSpec } from '@incus/drivers/instance/spec/nic.js';
-import { guarded, reservationOf, withFixedAddress } from '../../../networks/core/network-nics.js';
+import { reservationOf, withFixedAddress } from '../../../networks/core/network-nics.js';
 import type { NicAttachments } from '../../../networks/nics/nic-attachments.service.js';
 import { devicesOfType } from '../../core/device-selectors.js';
 import type { DeviceHandler, DeviceOwner, HeldResources } from '../device-type.js';
@@ -90,17 +90,17 @@ export class NicHandler implements DeviceHandler {
     }
   }
 
-  async renderContainer(spec: ContainerSpec, instance: InstanceRecord): Promise<ContainerSpec> {
-    return { ...spec, nics: await this.render(instance) };
+  async renderContainer(spec: ContainerSpec, instance: InstanceRecord, applied?: ContainerSpec): Promise<ContainerSpec> {
+    return { ...spec, nics: await this.render(instance, applied !== undefined) };
   }
 
-  async renderVm(spec: VmSpec, instance: InstanceRecord): Promise<VmSpec> {
+  async renderVm(spec: VmSpec, instance: InstanceRecord, applied?: VmSpec): Promise<VmSpec> {
     const { expandedConfig, expandedDevices } = instance;
     const passed = allNics(expandedDevices)
       .filter(([, { nictype }]) => nictype === 'physical' || nictype === 'sriov')
       .filter(([, nic]) => this.networks.onHost(instance.project, nic)['nictype'] !== 'bridged');
     refuseStatefulPassthrough(expandedConfig, passed);
-    const nics = await this.render(instance);
+    const nics = await this.render(instance, applied !== undefined);
     return { ...spec, nics: nics.map((nic) => forVm(nic, expandedDevices[nic.device])) };
   }
 
@@ -128,15 +128,16 @@ export class NicHandler implements DeviceHandler {
     };
   }
 
-  /** A network may have changed since the instance was admitted. */
-  private render(instance: InstanceRecord): Promise<NicSpec[]> {
-    this.store.readNow((view) => {
-      requireEgressEnforceable(view, instance);
-      const project = getProject(view, instance.project);
-      for (const [, { network }] of devicesOfType(instance.expandedDevices, 'nic'))
-        if (network) requireNetworkGrant(view, project, network);
-    });
-    return this.specs.complete(instance);
+  /**
+   * A network or the project may have changed since the instance was admitted.
+   * @param isLive A running instance loses a NIC that lacks its grant, and gets it back with the grant.
+   */
+  private async render(instance: InstanceRecord, isLive: boolean): Promise<NicSpec[]> {
+    this.store.readNow((view) => requireEgressEnforceable(view, instance));
+    const nics = await this.specs.complete(instance);
+    const isGranted = ({ device }: NicSpec): boolean =>
+      this.store.readNow((view) => !lacksNetworkGrant(view, instance.project, instance.expandedDevices[device]?.['network'] ?? ''));
+    return isLive ? nics.filter(isGranted) : nics;
   }
 
   private async release(instance: InstanceRecord, held: readonly Reservation[], kept: readonly Reservation[]): Promise<void> {
@@ -154,14 +155,13 @@ export class NicHandler implements DeviceHandler {
     const { project } = instance;
     const isLimited = this.store.readNow((view) => hasEgressList(view, instance));
     const isGuarded = this.store.readNow((view) => filtersAddresses(findProject(view, project)?.config ?? {}));
-    const isRunning = instance.expandedConfig['volatile.last_state.power'] === 'RUNNING';
     const reservations: Reservation[] = [];
     for (const [device, nic] of devicesOfType(instance.expandedDevices, 'nic')) {
       if (!['', 'bridged'].includes(nic['nictype'] ?? '') && (nic['network'] ?? '') === '') continue;
       const network = await this.networks.managedNetwork(project, nic);
       if (network === undefined) continue;
       const reservation = reservationOf(instance, device, isLimited ? withFixedAddress(nic) : nic);
-      reservations.push({ project, network, nic: isGuarded ? guarded(reservation, isRunning) : reservation });
+      reservations.push({ project, network, nic: isGuarded ? { ...reservation, isGuarded } : reservation });
     }
     return reservations;
   }
@@ -180,7 +180,7 @@ function hasSamePort(before: DeviceOwner, after: DeviceOwner, nic: NicReservatio
 }
 
 /** Without what only bridges read. */
-const portOf = (nic: NicReservation): NicReservation => ({ ...nic, pin: [], isGuarded: false });
+const portOf = (nic: NicReservation): NicReservation => ({ ...nic, isGuarded: false });
 
 const without = (all: readonly Reservation[], others: readonly Reservation[]): Reservation[] =>
   all.filter(

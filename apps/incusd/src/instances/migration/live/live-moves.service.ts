@@ -34,6 +34,7 @@ import { type InstanceVolume, InstanceVolumes } from '../../../storage/instance-
 import { StoreOf } from '../../../core/store.port.js';
 import { liveStream } from './live-connections.js';
 import { liveMigration } from './live-migration.js';
+import { requireLastingAddresses } from '../../../networks/nics/lasting-addresses.js';
 
 /** A VM that has arrived by live migration. It is paused until the move is committed. */
 export interface LiveArrival {
@@ -61,6 +62,7 @@ export class LiveMoves {
     const [tpm] = devicesOfType(instance.expandedDevices, 'tpm').map(([name]) => name);
     if (isHere && tpm !== undefined) throw tpmKeepsPool(tpm);
     if (isHere) return;
+    this.store.readNow((view) => requireLastingAddresses(view, instance));
     requireMovable(instance, (pool) => this.volumes.isShared({ pool }));
     const { pool: root } = this.specs.volumeOf(instance);
     // swtpm would go on writing to the target's copy of the volume's files.
