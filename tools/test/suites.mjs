@@ -232,7 +232,7 @@ export const SUITES = [
   ),
   slow(
     'release/helpers',
-    release('helpers. helper-faults.'),
+    release('helpers. helper-faults. reachability.'),
     [...INSTANCES, ...NETWORKS, ...drivers('haproxy/'), ...daemon('ingress/proxy/ monitoring/ storage/buckets/s3/')],
     'previous release',
   ),
