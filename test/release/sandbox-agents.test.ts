@@ -51,7 +51,8 @@ beforeAll(async () => {
   ok(`storage create pool ${whyNoBtrfs() === undefined ? 'btrfs size=4GiB' : 'dir'}`);
   ok('network create agents0 ipv4.address=10.118.0.1/24 ipv4.nat=true ipv6.address=none raw.dnsmasq=no-resolv');
   ok('project create team -c features.images=false -c restricted=true -c limits.instances=11 -c lifetime.max=1h');
-  ok('project set team egress.allow=git.test,npm.test');
+  // The mock is on the host's own subnet.
+  ok(`project set team egress.allow=git.test,npm.test restricted.networks.reach=${INTERNET_ADDRESS}`);
   inTeam('storage volume create pool work');
   inTeam('profile device add default root disk path=/ pool=pool');
   inTeam('profile device add default work disk path=/work pool=pool source=work');

@@ -43,7 +43,15 @@ afterAll(async () => {
 
 test('one project gets half of the connections, and a different one is still answered', async () => {
   const [greedy, other] = [Array.from({ length: 20 }, (_, at) => guestOf(at + 1, 1)), guestOf(99, 2)];
-  const settings = { nameservers: ['127.0.0.1'], ownSubnets: [], internal: [], ceilings: new Map(), instances: new Map() };
+  const settings = {
+    nameservers: ['127.0.0.1'],
+    ownSubnets: [],
+    internal: [],
+    ceilings: new Map(),
+    lans: [],
+    closedProjects: new Map(),
+    instances: new Map(),
+  };
   await proxy.apply(gatewayState([...greedy, other], settings));
   for (const guest of greedy) await Promise.all(Array.from({ length: 250 }, () => open(guest)));
   const held = (): number => sockets.filter(({ destroyed }) => !destroyed).length;

@@ -57,6 +57,8 @@ beforeAll(async () => {
   ok('network create net0 --type=mesh ipv4.address=10.77.0.1/24 ipv4.nat=true ipv6.address=none raw.dnsmasq=no-resolv');
   ok(`config set egress.nameservers=${INTERNET_ADDRESS}`);
   ok('project create ci -c restricted=true -c features.images=false -c limits.instances=4 -c run.ready=ci=1');
+  // The mock is on the host's own subnet.
+  ok(`project set ci restricted.networks.reach=${INTERNET_ADDRESS}`);
   ok('profile device add default root disk path=/ pool=pool --project ci');
   ok('profile device add default eth0 nic network=net0 --project ci');
   ok('auth group create ci');

@@ -1,11 +1,14 @@
 import { parseEgressList } from '@incus/api/instances/egress-config.js';
+import { grantsOf, isClosedProject } from '@incus/api/projects/project-reach.js';
 import { listItems } from '@incus/api/values/go-text.js';
 import { splitHostPort } from '@incus/base/host-port.js';
 import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { networkAddresses, projectEgressLists } from '@incus/db/repositories/networks/egress.repository.js';
+import { listProjects } from '@incus/db/repositories/projects/projects.repository.js';
 import { serverConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { ownIpv4Addresses } from '@incus/drivers/host/network/host-addresses.js';
+import { hostSubnets } from '@incus/drivers/network/addresses/internal-addresses.js';
 import { formatCidr, networkOf, parseSubnet } from '@incus/drivers/network/addresses/ip-address.js';
 import type { EgressGuest } from '@incus/drivers/network/config/egress-spec.js';
 import type { GatewaySettings } from '@incus/drivers/network/egress/gateway-state.js';
@@ -46,11 +49,14 @@ export class GatewaySettingsSource {
       ...networkAddresses(view),
     ]);
     const subnets = own.flatMap((text) => parseSubnet(text) ?? []).filter(({ address }) => address.family === 4);
+    const closed = this.store.readNow(listProjects).filter((project) => isClosedProject(project.config));
     return {
       nameservers: listItems(config['egress.nameservers']),
       ownSubnets: [...new Set(subnets.map(networkOf).map(formatCidr))].sort(),
       internal: parseEgressList(config['egress.internal_names']),
       ceilings: new Map(this.store.readNow(projectEgressLists).map(({ projectId, list }) => [projectId, parseEgressList(list)])),
+      lans: hostSubnets(),
+      closedProjects: new Map(closed.map((project) => [project.id, grantsOf(project.config)])),
       instances: this.store.readNow((view) => this.namedInstances.read(view, guests)),
     };
   }

@@ -37,6 +37,8 @@ export class EgressGateway {
     ownSubnets: [],
     internal: [],
     ceilings: new Map(),
+    lans: [],
+    closedProjects: new Map(),
     instances: new Map(),
   });
   /** The daemon replaces it. It calls {@link repair} after a pause, and reports a failure. */

@@ -1,8 +1,11 @@
 /** What the daemon gives to the gateway's resolver, which works from it alone. */
 import { isIP } from 'node:net';
 import { commonEgress, type EgressRule, formatEgressRule } from '@incus/api/instances/egress-config.js';
+import type { Grant } from '@incus/api/projects/project-reach.js';
 import { readSmallFile } from '../../host/files/if-present.js';
+import { PRIVATE_IPV4 } from '../addresses/internal-addresses.js';
 import { type EgressGuest, routerOf } from '../config/egress-spec.js';
+import { subnetsWithout } from './reachable-subnets.js';
 import { standInsOf } from './stand-ins.js';
 
 /** The first two are in the root directory of HAProxy's workers, the others in the resolver's own. */
@@ -30,6 +33,10 @@ export interface GatewaySettings {
   readonly internal: readonly EgressRule[];
   /** The lists of projects, by ID. They also bind a guest that is busy, or whose NIC cannot be updated. */
   readonly ceilings: ReadonlyMap<number, readonly EgressRule[]>;
+  /** The subnets of this host's interfaces. They may be public. */
+  readonly lans: readonly string[];
+  /** The grants of the projects that reach those subnets only by one, by ID. */
+  readonly closedProjects: ReadonlyMap<number, readonly Grant[]>;
   /** By the ID of a guest. */
   readonly instances: ReadonlyMap<string, readonly NamedInstance[]>;
 }
@@ -72,10 +79,23 @@ function rulesOf({ allow, projectId }: EgressGuest, ceilings: GatewaySettings['c
   return allow.flatMap((rule) => (listed.has(formatEgressRule(rule)) ? rule : commonEgress([[rule], ceiling])));
 }
 
+/** The firewall of a restricted project does not see the gateway's connections. The resolver itself judges private addresses. */
+function reachableOf({ projectId, reachable }: EgressGuest, settings: GatewaySettings): EgressGuest['reachable'] {
+  const grants = settings.closedProjects.get(projectId);
+  if (grants === undefined) return reachable;
+  const publicLans = subnetsWithout(settings.lans, [...PRIVATE_IPV4, ...settings.ownSubnets]);
+  const closedAt = (port: number): string[] =>
+    subnetsWithout(
+      publicLans,
+      grants.filter((grant) => (grant.port ?? port) === port).map(({ addresses }) => addresses),
+    );
+  return Object.fromEntries(Object.entries(reachable).map(([port, subnets]) => [port, subnetsWithout(subnets, closedAt(Number(port)))]));
+}
+
 export function gatewayState(guests: readonly EgressGuest[], settings: GatewaySettings): GatewayState {
   const { nameservers, ownSubnets, internal } = settings;
   const served = (guest: EgressGuest, address: string): ServedGuest => {
-    const { id, projectId, bridge, subnet, reachable, reachableOnLink = {} } = guest;
+    const { id, projectId, bridge, subnet, reachableOnLink = {} } = guest;
     const allow = rulesOf(guest, settings.ceilings);
     return {
       id,
@@ -84,7 +104,7 @@ export function gatewayState(guests: readonly EgressGuest[], settings: GatewaySe
       bridge,
       subnet,
       allow,
-      reachable,
+      reachable: reachableOf(guest, settings),
       reachableOnLink,
       standIns: Object.fromEntries(standInsOf(guest.allow)),
       instances: (settings.instances.get(id) ?? []).filter(({ entry }) => allow.some(({ name }) => name === entry)),

@@ -61,3 +61,8 @@ export function reachableSubnets(policies: readonly AclPolicy[], address: string
   const source = Number(parseSubnet(address)?.address.value);
   return outside(policies.flatMap((policy) => closedBy(policy, source, port))).flatMap(subnetsOf);
 }
+
+/** The IPv4 addresses in `subnets` that are in none of `removed`. */
+export function subnetsWithout(subnets: readonly string[], removed: readonly string[]): string[] {
+  return outside([...outside(subnets.flatMap(spansOf)), ...removed.flatMap(spansOf)]).flatMap(subnetsOf);
+}
