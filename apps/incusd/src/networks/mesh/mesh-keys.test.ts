@@ -40,10 +40,13 @@ describe('a server with a mesh', () => {
   });
   afterEach(() => slice.dispose());
 
-  test('encrypts it until somebody says no, and leaves a plain one as it is', async () => {
+  test('encrypts it until somebody says no, and leaves one of an earlier release as it is', async () => {
     await put('net0', {});
     expect(await keyOf('net0')).toBe('true');
     await put('net0', { 'mesh.encrypted': 'false' });
+    await put('net0', {});
+    expect(await keyOf('net0')).toBe('true');
+    await slice.sql("DELETE FROM networks_config WHERE key = 'mesh.encrypted'");
     await put('net0', {});
     expect(await keyOf('net0')).toBeUndefined();
   });

@@ -29,7 +29,8 @@ export async function ownPublicKey({ fake, paths }: Host, nodeId: number, endpoi
 
 /** A mesh is encrypted unless somebody has said no. @param former Undefined for a new network. */
 export function withEncryption(type: string, config: ConfigMap, former?: ConfigMap): ConfigMap {
-  const isDefault = type === MESH_NETWORK_TYPE.name && !config[ENCRYPTED_KEY] && (former === undefined || isEncrypted(former));
+  const isOlder = former !== undefined && !former[ENCRYPTED_KEY];
+  const isDefault = type === MESH_NETWORK_TYPE.name && !config[ENCRYPTED_KEY] && !isOlder;
   return isDefault ? { ...config, [ENCRYPTED_KEY]: 'true' } : config;
 }
 
