@@ -57,7 +57,7 @@ export const NETWORK_PLANS: Readonly<Record<string, Plan>> = {
         before: 'incus launch debian shop-db --network net0',
         after: `eventually 'incus exec web -- ping -4 -c1 -W1 postgres'`,
       },
-      { at: 'incus network create net0 --type=mesh --project', after: 'incus network get net0 ipv4.address --project shop | has ^10.200' },
+      { at: 'incus network create net0 --project', after: 'incus network get net0 ipv4.address --project shop | has ^10.200' },
       { at: 'incus restart', after: `eventually 'incus exec old -- ping -c1 -W1 db'` },
     ],
   },

@@ -1,9 +1,12 @@
 import { declareNetworkType } from '@incus/api/networks/network-types.js';
+import { listed } from '@incus/api/projects/project-restrictions.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { invalid } from '@incus/base/fault.js';
 import { invariant } from '@incus/base/invariant.js';
 import { BRIDGE } from './bridge/bridge.type.js';
 import { FakeNetworkDriver, FakeParentDriver } from './fake/fake.driver.js';
 import { FakeMeshDriver } from './fake/fake-mesh.driver.js';
+import { SUBNETS_KEY } from './mesh/mesh-rules.js';
 import { MESH } from './mesh/mesh.type.js';
 import type { NetworkCapabilities, NetworkType } from './network-type.js';
 import { OVN } from './ovn/ovn.type.js';
@@ -46,8 +49,12 @@ export function getNetworkType(name: string): NetworkType {
 
 export const capabilitiesOf = ({ type }: { readonly type: string }): NetworkCapabilities => getNetworkType(type).capabilities;
 
-/** The type of a network whose request names none. */
-export const defaultNetworkType = (isDefaultProject: boolean): string => (isDefaultProject ? BRIDGE : OVN).name;
+/** The type of a network whose request names none. A shared project has subnets for meshes, and no uplink for OVN. */
+export function defaultNetworkType(isDefaultProject: boolean, project: ConfigMap): string {
+  if (isDefaultProject) return BRIDGE.name;
+  const isGranted = (key: string): boolean => listed(project, key).length > 0;
+  return (isGranted(SUBNETS_KEY) && !isGranted('restricted.networks.uplinks') ? MESH : OVN).name;
+}
 
 /** Empty for an unknown type. */
 export const networkRules = (type: string): KeyRules => networkTypes().find(({ name }) => name === type)?.keys.checks ?? {};

@@ -297,6 +297,8 @@ test('each new share gets a network and subnets of its own, unless it is told a 
     expect(await slice.ok('GET', `/1.0/networks?project=${project}`)).toEqual(['/1.0/networks/private']);
   }
   expect(await subnetsOf('fresh')).not.toBe(await subnetsOf('unused'));
+  await slice.ok('POST', '/1.0/networks?project=fresh', { name: 'second' });
+  expect(await slice.ok('GET', '/1.0/networks/second?project=fresh')).toMatchObject({ type: 'mesh' });
 
   await slice.ok('POST', '/1.0/networks', { name: 'common', type: 'bridge' });
   await done(slice.ask('POST', SHARES, { project: 'beside', name: 'of-beside', network: 'common' }));

@@ -61,7 +61,7 @@ export class NetworkCreateService {
     if (post.name === 'none') throw invalid("Network name 'none' is not valid");
     if (!networkAllowed(requested, post.name, post))
       throw new Fault('forbidden', 'Network not allowed in project', restrictedBy(caller.project, ['restricted.networks.access'], 'name'));
-    const type = post.type || defaultNetworkType(owner === DEFAULT_PROJECT);
+    const type = post.type || defaultNetworkType(owner === DEFAULT_PROJECT, requested.config);
     const driver = networkDriver(this.drivers, type);
     driver.checkName(post.name);
     if (owner !== DEFAULT_PROJECT && !capabilitiesOf({ type }).allowedInProjects)
