@@ -312,6 +312,34 @@ withBrowser('administration in the console', () => {
       expect(ok('auth', 'login', 'list')).not.toContain('carol');
     });
 
+    test('a share with an existing user, and lifting its restrictions, each ask for a choice', async () => {
+      ok('auth', 'login-link', 'user/dave', '--role=viewer', '--on=project/shop');
+      await admin.go('/projects');
+      await admin.click('Share a project');
+      for (const [label, value] of Object.entries({ Project: 'lab', Colleague: 'dave', Disk: 'none' })) await admin.fill(label, value);
+      await admin.seesError('would hand over the roles');
+      await admin.dialog.getByLabel('This is the same person').check();
+      await admin.sees('user/dave keeps the other roles');
+      expect(await commandIn(admin)).toBe('incus project share lab dave --disk=none --existing-user');
+      await admin.inspect('share-existing-user');
+      await admin.click('Share');
+      await admin.dialog.getByRole('button', { name: 'Done' }).waitFor();
+      await admin.click('Done');
+
+      await admin.go('/projects/lab/configuration');
+      await admin.click('YAML');
+      const yaml = admin.page.getByRole('textbox', { name: 'YAML' });
+      await yaml.fill((await yaml.inputValue()).replace(/restricted: .*/, "restricted: 'false'"));
+      await admin.click('Review changes');
+      await expect(admin.submit()).rejects.toThrow('could then become root');
+      await admin.dialog.getByLabel('Let its operators become root').check();
+      expect(await commandIn(admin)).toBe('incus project set lab --allow-root restricted=false');
+      await admin.inspect('project-allow-root');
+      await admin.submit();
+      expect(ok('project', 'get', 'lab', 'restricted')).toBe('false');
+      ok('project', 'unshare', 'lab', 'dave');
+    });
+
     test('task 32: API token: it is shown once, and is deleted', async () => {
       await admin.click('API tokens');
       await admin.click('Create token');

@@ -1,7 +1,8 @@
 import { useBlocker } from '@tanstack/react-router';
 import { type ReactNode, useState } from 'react';
+import { ALLOW_ROOT } from '@incus/api/access/auth-group.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
-import type { Versioned } from '@incus/client/calls.js';
+import { appendQuery, type Versioned } from '@incus/client/calls.js';
 import { client } from '../api/client.js';
 import { notify } from '../api/notifications.js';
 import { useVersioned } from '../api/queries.js';
@@ -10,6 +11,7 @@ import { assignments, incus, withInput, type Word } from '../text/commands.js';
 import { Button } from '../ui/button.js';
 import { FormDialog, openDialog } from '../ui/dialog.js';
 import { Segments, TextField, VERBATIM } from '../ui/fields.js';
+import { FlagChoice } from '../ui/flag-choice.js';
 import { Loaded, Notice, Problem } from '../ui/notice.js';
 import { Card } from '../ui/page.js';
 import { ConfigForm } from './config-form.js';
@@ -173,6 +175,8 @@ function Review({
   onRefused,
 }: ObjectEditorProps & { readonly edit: Edit; readonly onSaved: () => void; readonly onRefused: (error: unknown) => void }): ReactNode {
   const [{ base, draft }, setEdit] = useState(edit);
+  const [refusal, setRefusal] = useState<unknown>();
+  const [allowsRoot, setAllowsRoot] = useState(false);
   const save = async (): Promise<void> => {
     // The draft must not be merged into a different object of this name.
     const headers = dialogObjects.get()?.headersFor(url);
@@ -187,9 +191,10 @@ function Review({
     const current = await read();
     if (!isSame(current.value, base.value)) startOver(current);
     try {
-      await request('PUT', url, draft, { etag: current.etag });
+      await request('PUT', allowsRoot ? appendQuery(url, { [ALLOW_ROOT]: true }) : url, draft, { etag: current.etag });
     } catch (error) {
       if (isConflict(error)) startOver(await read());
+      setRefusal(error);
       onRefused(error);
       throw error;
     }
@@ -201,7 +206,7 @@ function Review({
       title={`Save changes to ${name}`}
       isWide
       submitLabel="Save"
-      command={commandFor(command, base.value, draft)}
+      command={commandFor((verb) => [...command(verb), allowsRoot && '--allow-root'], base.value, draft)}
       onSubmit={save}
     >
       {warning?.(base.value, draft)}
@@ -210,6 +215,13 @@ function Review({
       ) : (
         <Diff before={yamlOf(base.value)} after={yamlOf(draft)} />
       )}
+      <FlagChoice
+        flag="--allow-root"
+        label="Let its operators become root on the server"
+        error={refusal}
+        value={allowsRoot}
+        onChange={setAllowsRoot}
+      />
     </FormDialog>
   );
 }

@@ -7,6 +7,7 @@ import { request } from '../../api/requests.js';
 import { flag, incus, withoutEmpty } from '../../text/commands.js';
 import { FormDialog } from '../../ui/dialog.js';
 import { TextField } from '../../ui/fields.js';
+import { FlagChoice } from '../../ui/flag-choice.js';
 import { Loading, Notice, Problem } from '../../ui/notice.js';
 import { useSettled } from '../../ui/use-settled.js';
 import { showInvitation } from './invitation.js';
@@ -31,8 +32,17 @@ export function ShareProject({ project }: { readonly project?: string }): ReactN
   const [name, setName] = useState('');
   const [pool, setPool] = useState('');
   const [values, setValues] = useState<Partial<Record<FieldName, string>>>({});
+  const [knownUser, setKnownUser] = useState<string>();
+  const isSamePerson = knownUser === name.trim();
   const config = withoutEmpty(Object.fromEntries(NAMES.map((one) => [FIELDS[one].key, values[one]?.trim()])));
-  const post: SharesPost = { project: typedProject.trim(), name: name.trim(), config, pool: pool.trim(), network: '' };
+  const post: SharesPost = {
+    project: typedProject.trim(),
+    name: name.trim(),
+    config,
+    pool: pool.trim(),
+    network: '',
+    existing_user: isSamePerson,
+  };
   const asked = useSettled(post.project && post.name && JSON.stringify(post), 400);
   const plan = useQuery({
     queryKey: ['plans', URL, asked],
@@ -55,7 +65,7 @@ export function ShareProject({ project }: { readonly project?: string }): ReactN
       submitLabel="Share"
       isWide
       isIncomplete={!plan.isSuccess || asked !== JSON.stringify(post)}
-      command={incus('project', 'share', post.project || 'PROJECT', post.name || 'NAME', flags)}
+      command={incus('project', 'share', post.project || 'PROJECT', post.name || 'NAME', flags, isSamePerson && '--existing-user')}
       onSubmit={async (onProgress) => {
         const isNew = plan.data?.is_new === true;
         const { metadata } = await request<{ metadata: ApplyOutcome | null }>('POST', URL, post, { onProgress });
@@ -91,6 +101,13 @@ export function ShareProject({ project }: { readonly project?: string }): ReactN
       <p className="hint">An empty field keeps the value of the project, or gets the default in the plan.</p>
       {plan.isLoading && <Loading />}
       <Problem error={plan.error} />
+      <FlagChoice
+        flag="--existing-user"
+        label={`This is the same person as the existing user ${post.name}`}
+        error={plan.error}
+        value={isSamePerson}
+        onChange={(isChosen) => setKnownUser(isChosen ? post.name : undefined)}
+      />
       {plan.isSuccess && <Plan plan={plan.data} />}
     </FormDialog>
   );
