@@ -200,6 +200,23 @@ services:
     expect(ok('config get ingress.trusted_proxies')).toBe('192.0.2.0/24');
   });
 
+  test('an edit removes a lock, and a name without a route keeps its lock until that is removed', async () => {
+    ok('route add shop-web kept.localhost --allow 192.0.2.0/24 --password ann:correct-horse --no-wait');
+    await admin.go('/routes');
+    await admin.click('Edit kept.localhost');
+    await admin.sees('Allowed visitors');
+    await admin.fill('Allowed visitors', '');
+    await admin.submit();
+    expect(option('kept.localhost.allow')).toBe('');
+    await admin.click('Remove kept.localhost');
+    await admin.submit();
+    await admin.sees('Users: ann');
+    await admin.inspect('routes-kept-locks');
+    await admin.click('Remove the lock of kept.localhost');
+    await admin.submit();
+    expect(ok('route lock list --format csv')).toBe('');
+  });
+
   test('a certificate is uploaded and deleted, and the CA is downloaded', async () => {
     const { certificate, key } = selfSignedCertificate({ commonName: 'shop', usage: 'server', dnsNames: ['shop.localhost'] });
     await admin.go('/routes/certificates');

@@ -1,3 +1,4 @@
+import { namingRemovedLocks } from '@incus/api/ingress/route-locks.js';
 import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '@incus/base/fault.js';
 import type { Instance } from '@incus/api/instances/instance.js';
@@ -171,7 +172,8 @@ export class ApplySteps {
   private async edit(url: string, changes: ConfigMap, fields: Readonly<Record<string, unknown>>): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       const { value, etag } = await this.client.get<{ readonly config?: ConfigMap | null }>(url);
-      const config = Object.fromEntries(Object.entries({ ...value.config, ...changes }).filter(([, one]) => one !== ''));
+      const edited = Object.fromEntries(Object.entries({ ...value.config, ...changes }).filter(([, one]) => one !== ''));
+      const config = namingRemovedLocks(edited, value.config ?? {});
       try {
         return await this.send('PUT', url, { body: { ...value, ...fields, config }, etag });
       } catch (error) {

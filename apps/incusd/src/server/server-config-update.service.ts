@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { invalid, notImplemented } from '@incus/base/fault.js';
 import { Undo } from '@incus/base/undo.js';
+import { refuseOmittedLocks } from '@incus/api/ingress/route-rules.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isFalseOrEmpty, quote } from '@incus/api/values/go-text.js';
 import { applyServerConfig, hostsToResolve, serverConfigError, validateServerConfig } from '@incus/api/server/server-config.js';
@@ -44,6 +45,7 @@ export class ServerConfigUpdate {
   async update(caller: Caller, changes: ConfigMap, mode: 'replace' | 'patch'): Promise<void> {
     if (mode === 'patch' && Object.keys(changes).length === 0) return;
     const before = this.stored.config();
+    if (mode === 'replace') refuseOmittedLocks(changes, before);
     const given = mode === 'patch' ? changes : { ...Object.fromEntries(Object.keys(before).map((key) => [key, ''])), ...changes };
     const relevant = changedValues(given, before);
     validateServerConfig(relevant, { compressionError, scriptletError: placementScriptletError, authorizationScriptletError });

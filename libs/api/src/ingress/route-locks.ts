@@ -81,12 +81,26 @@ export function inheritanceAmong(sources: readonly LockSource[]): (route: LockSo
 export const lockKeys = (name: string, lock: Lock): ConfigMap =>
   Object.fromEntries(Object.entries(lock).map(([option, value]) => [optionKey(name, option), value]));
 
+/** The keys and values of the locks in `present` whose routes stay in `wanted`. */
+function locksOfStayingRoutes(wanted: ConfigMap, present: ConfigMap): [key: string, value: string][] {
+  const staying = new Set(routesOf(wanted).map(routeName));
+  return routesOf(present)
+    .filter((route) => staying.has(routeName(route)))
+    .flatMap((route) => Object.entries(lockKeys(routeName(route), lockIn(route.options))));
+}
+
 /** `wanted`, in which each route that stays has the locks of `present` about which `wanted` says nothing. */
 export function withPresentLocks(wanted: ConfigMap, present: ConfigMap): ConfigMap {
-  const staying = new Set(routesOf(wanted).map(routeName));
-  const kept = routesOf(present)
-    .filter((route) => staying.has(routeName(route)))
-    .flatMap((route) => Object.entries(lockKeys(routeName(route), lockIn(route.options))))
-    .filter(([key]) => !wanted[key]);
+  const kept = locksOfStayingRoutes(wanted, present).filter(([key]) => !wanted[key]);
   return kept.length === 0 ? wanted : { ...wanted, ...Object.fromEntries(kept) };
 }
+
+/** The keys of locks that `wanted` lacks although their routes stay. The server refuses that: `wanted` may be older than they are. */
+export const omittedLocks = (wanted: ConfigMap, present: ConfigMap): string[] =>
+  locksOfStayingRoutes(wanted, present).flatMap(([key]) => (wanted[key] === undefined ? key : []));
+
+/** For an edit that has removed locks on purpose: `edited`, with an empty value for each. */
+export const namingRemovedLocks = (edited: ConfigMap, present: ConfigMap): ConfigMap => ({
+  ...edited,
+  ...Object.fromEntries(omittedLocks(edited, present).map((key) => [key, ''])),
+});

@@ -1,5 +1,7 @@
 /** Which routes and options fit together. */
+import { invalid } from '@incus/base/fault.js';
 import { because } from '@incus/base/refusal.js';
+import { shellCommand } from '@incus/base/shell-command.js';
 import type { ConfigMap } from '../values/config-map.js';
 import { quote } from '../values/go-text.js';
 import {
@@ -16,7 +18,7 @@ import {
   type RouteSpec,
 } from './route-config.js';
 import { CONSOLE_TARGET, givenOptions, isTargetOption, LOCK_OPTIONS, parseRedirect, type RouteOptionName } from './route-options.js';
-import { isLocking } from './route-locks.js';
+import { isLocking, omittedLocks } from './route-locks.js';
 import { weakPasswordError } from './route-passwords.js';
 import { linesOf } from './value-parts.js';
 
@@ -93,6 +95,23 @@ function lockLeftBehind(config: ConfigMap, before: readonly RouteSpec[], after: 
   return routesExcept(before, after)
     .flatMap((route) => lacking.map((option) => ({ option, key: optionKey(routeName(route), option) })))
     .find(({ option, key }) => isLocking(option, config[key]))?.key;
+}
+
+/**
+ * For a request that replaces a whole configuration.
+ * @param owner The arguments of `incus config set` that name the instance. None for the server.
+ * @throws Fault `invalid`
+ */
+export function refuseOmittedLocks(config: ConfigMap, stored: ConfigMap, owner: readonly string[] = []): void {
+  const [key] = omittedLocks(config, stored);
+  if (key === undefined) return;
+  throw invalid(
+    `The key ${quote(key)} is missing, so its route would lose its lock. Keep the key, or give it an empty value to remove the lock`,
+    because('choice-required', `config.${key}`, {
+      label: 'Remove the lock',
+      command: shellCommand('incus', 'config', 'set', ...owner, `${key}=`),
+    }),
+  );
 }
 
 const addedLines = (after: string | undefined, before: string | undefined): string =>

@@ -1,5 +1,5 @@
 import { routeName, routesOf, type RouteSpec, withRoutes } from '@incus/api/ingress/route-config.js';
-import { type KeptRouteLock, ROUTE_LOCKS_EXTENSION } from '@incus/api/ingress/route-locks.js';
+import { type KeptRouteLock, namingRemovedLocks, ROUTE_LOCKS_EXTENSION } from '@incus/api/ingress/route-locks.js';
 import { ROUTE_OPTIONS_EXTENSION, type RouteOptions, withHashes } from '@incus/api/ingress/route-options.js';
 import { type Route, type RouteLogEntry, ROUTES_EXTENSION } from '@incus/api/ingress/route.js';
 import type { Server } from '@incus/api/server/server.js';
@@ -80,7 +80,7 @@ export class Routes {
     const edited = (config: Readonly<Record<string, string>>): Record<string, string> => {
       const routes = new Map(routesOf(config).map((route) => [routeName(route), route]));
       edit(routes);
-      return withRoutes(config, [...routes.values()]);
+      return namingRemovedLocks(withRoutes(config, [...routes.values()]), config);
     };
     if (instance !== '') {
       await new Instances(this.client).update(instance, (current) => ({ ...current, config: edited(current.config) }), options);

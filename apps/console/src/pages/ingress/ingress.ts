@@ -1,6 +1,7 @@
 import type { UseQueryResult } from '@tanstack/react-query';
 import { GRANTS_KEY, parseDomains } from '@incus/api/ingress/domains.js';
 import { routesOf, type RouteSpec, withRoutes } from '@incus/api/ingress/route-config.js';
+import { namingRemovedLocks } from '@incus/api/ingress/route-locks.js';
 import type { Route } from '@incus/api/ingress/route.js';
 import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import type { Project } from '@incus/api/projects/project.js';
@@ -31,7 +32,7 @@ export const readRoutes = async (project: string, instance: string): Promise<Rou
 export const changeRoutes = (project: string, instance: string, change: (routes: RouteSpec[]) => RouteSpec[]): Promise<void> =>
   update<Holder>(urlOf(project, instance), (current) => ({
     ...(instance !== SERVER && current),
-    config: withRoutes(current.config, change(routesOf(current.config))),
+    config: namingRemovedLocks(withRoutes(current.config, change(routesOf(current.config))), current.config),
   }));
 
 /** The instances that have a route, or {@link SERVER}. @param among Undefined: all. */

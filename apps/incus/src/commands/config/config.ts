@@ -1,6 +1,8 @@
+import { namingRemovedLocks } from '@incus/api/ingress/route-locks.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { InstanceSnapshot } from '@incus/api/instances/instance-snapshot.js';
 import type { Server } from '@incus/api/server/server.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { messageOf } from '@incus/base/fault.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { CodedError } from '../../coded-error.js';
@@ -112,7 +114,7 @@ async function change({ cli, args }: Pick<Call, 'cli' | 'args'>, flags: ChangeFl
   const body = writable(read.value, shape);
   if (flags.property) changeProperties(body, shape, keys, remove);
   else if (subject.kind === 'snapshot') throw new Error('The is no config key to set on an instance snapshot.');
-  else if (remove) removeKeys(body.config, keys);
+  else if (remove) body.config = withoutKeys(body.config, keys);
   else Object.assign(body.config, keys);
   if (subject.kind !== 'snapshot') return saveInstance(subject.client, subject.url, read, body);
   await (await subject.client.operation('PUT', subject.url, body, { etag: read.etag })).wait();
@@ -132,11 +134,13 @@ function changeProperties(body: object, shape: 'InstancePut' | 'InstanceSnapshot
   }
 }
 
-function removeKeys(config: Record<string, string>, keys: Record<string, string>): void {
+function withoutKeys(present: ConfigMap, keys: ConfigMap): ConfigMap {
+  const config = { ...present };
   for (const key of Object.keys(keys)) {
     if (!Object.hasOwn(config, key)) throw new CodedError('not-set', `Can't unset key '${key}', it's not currently set`);
     delete config[key];
   }
+  return namingRemovedLocks(config, present);
 }
 
 const show = command({

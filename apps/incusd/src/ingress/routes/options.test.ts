@@ -192,6 +192,23 @@ describe('a lock belongs to the name', () => {
     expect([await setServer({ [allow]: '' }), await setServer(none)]).toEqual(['', '']);
   });
 
+  test('a whole configuration that lacks it is refused, and an empty value removes it', async () => {
+    const { [PASSWORD]: _, ...older } = await configOf(home, 'web');
+    const put = (config: ConfigMap) => home.attempt('PUT', 'instances/web', { config, profiles: ['default'] });
+    expect([await put(older), await keysOf(home, 'web')]).toEqual([expect.stringContaining('would lose its lock'), LOCKED]);
+    expect([await put({ ...older, [PASSWORD]: '' }), await keysOf(home, 'web')]).toEqual(['', OPEN]);
+  });
+
+  test('so is one of the server', async () => {
+    const [allow, to] = [`${KEY}.stale.localhost.allow`, `${KEY}.stale.localhost.to`];
+    expect(await setServer({ [KEY]: 'stale.localhost', [to]: '192.0.2.9' })).toBe('');
+    const { config } = await world.slice.ok<{ config: ConfigMap }>('GET', '/1.0');
+    expect(await setServer({ [allow]: '192.0.2.1' })).toBe('');
+    expect((await world.slice.ask('PUT', '/1.0', { config })).error).toContain('would lose its lock');
+    expect((await world.slice.ask('PUT', '/1.0', { config: { ...config, [allow]: '' } })).error).toBe('');
+    expect(await setServer({ [KEY]: '', [to]: '' })).toBe('');
+  });
+
   test.each(['', 'rewind'])('a restore with the policy "%s" lifts none', async (x_policy) => {
     expect(await set(home, 'web', { [PASSWORD]: 'none' })).toBe('');
     await home.must('POST', 'instances/web/snapshots', { name: 's' });

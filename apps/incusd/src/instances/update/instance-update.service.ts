@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { refuseOmittedLocks } from '@incus/api/ingress/route-rules.js';
 import { EGRESS_KEY } from '@incus/api/instances/egress-config.js';
 import { EXIT_STATUS_KEY } from '@incus/api/instances/restart-policy.js';
 import type { InstancePut } from '@incus/api/instances/instance.js';
@@ -11,7 +12,7 @@ import {
   updateInstance,
 } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
-import type { AnnouncedEvent, Store } from '@incus/db/store/store.js';
+import type { AnnouncedEvent, Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../../core/access/caller.js';
 import { demandReferences } from '../../core/access/referenced-objects.js';
 import { StoreOf } from '../../core/store.port.js';
@@ -33,6 +34,12 @@ import { Deadlines } from '../core/deadlines.js';
 import { warnOfEmptyEgress, warnOfLiftedEgress } from '../core/lifted-egress.js';
 import { warnOfIdleSchedule } from '../../storage/snapshots/idle-schedules.js';
 
+function withAllowedRoutes(view: View, given: InstancePut, current: InstanceRecord): InstancePut {
+  const put = withOwnRoutes(view, given, current);
+  refuseOmittedLocks(put.config, current.config, ['--project', current.project, current.name]);
+  return put;
+}
+
 /** Changes the configuration of an instance, at the request of a client or after the change of a profile. */
 @Injectable()
 export class InstanceUpdateService {
@@ -48,7 +55,7 @@ export class InstanceUpdateService {
   /** Call before the operation is created. @throws Fault for a change that would be refused */
   async check(current: InstanceRecord, put: InstancePut): Promise<void> {
     await HostPaths.during((paths) =>
-      this.store.read((view) => editedInstance(view, this.checks, current, withOwnRoutes(view, put, current), { paths })),
+      this.store.read((view) => editedInstance(view, this.checks, current, withAllowedRoutes(view, put, current), { paths })),
     );
     await this.checks.raw(put, { config: current.expandedConfig, devices: current.expandedDevices });
   }
@@ -68,7 +75,7 @@ export class InstanceUpdateService {
       const { before, after, given } = await HostPaths.during((paths) =>
         this.store.read((view) => {
           const current = instanceById(view, id);
-          const put = withOwnRoutes(view, change(current), current);
+          const put = withAllowedRoutes(view, change(current), current);
           demandReferences(view, caller, current.project, put, current);
           const edited = editedInstance(view, this.checks, current, put, { paths });
           demandFollowers(view, caller, current, edited);

@@ -153,7 +153,8 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
   },
   {
     title: 'A lock covers the routes below its name',
-    action: 'Give the option allow=any to each route that must stay open.',
+    action:
+      'Give the option allow=any to each route that must stay open. Add the keys of locks to the Terraform files that have their routes.',
     find: routesBelowLocks,
   },
   { title: 'A restore brings back no removed route', action: 'Add --rewind-policy to scripts that rely on it.' },
