@@ -338,6 +338,7 @@ withBrowser('administration in the console', () => {
       await admin.submit();
       expect(ok('project', 'get', 'lab', 'restricted')).toBe('false');
       ok('project', 'unshare', 'lab', 'dave');
+      await admin.click('Access');
     });
 
     test('task 32: API token: it is shown once, and is deleted', async () => {
