@@ -98,6 +98,8 @@ when('proxies of containers on LXC', () => {
     expect(await ask({ port: two }, 'c')).toBe('4002 c');
     expect(await ask({ path: file }, 'd')).toBe('4001 PROXY UNKNOWN\r\nd');
     expect([statSync(file).uid, statSync(file).gid, statSync(file).mode & 0o777]).toEqual([12, 34, 0o600]);
+    const limits = processesOf(spec).map((pid) => /Max open files +(\d+)/.exec(readFileSync(`/proc/${pid}/limits`, 'utf8'))?.[1]);
+    expect(Math.max(...limits.map(Number))).toBeLessThan(66_000);
     const server = createServer((socket) => void socket.once('data', (said) => socket.end(`heard ${said.toString()}`)));
     await listening(server, { host: '127.0.0.1', port: outside });
     expect((await run(spec, handle, 'printf hello | nc 127.0.0.1 99')).stdout).toBe('heard hello');

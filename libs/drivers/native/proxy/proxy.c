@@ -33,6 +33,9 @@
 #include "proxy.h"
 #include "sidecar.h"
 
+/* Beside the listeners. A connection takes two. The relay is in no cgroup of the container, so nothing else bounds its memory. */
+#define RELAYED_DESCRIPTORS_MAX 65536
+
 struct options {
 	/* Of the listening socket; -1 leaves what the kernel gave it. */
 	uid_t uid;
@@ -230,6 +233,21 @@ static int clear_path(const char *path)
 	return fd;
 }
 
+/* Whoever owns the directory may have put a different file there since the socket was bound. */
+static int own_socket(const char *path, const struct options *options)
+{
+	int fd = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC), result = -1;
+	struct stat stat;
+
+	if (fd < 0)
+		return -1;
+	errno = EEXIST;
+	if (fstat(fd, &stat) == 0 && S_ISSOCK(stat.st_mode) && stat.st_nlink == 1)
+		result = fchownat(fd, "", options->uid, options->gid, AT_EMPTY_PATH);
+	close(fd);
+	return result;
+}
+
 /* Opens every listener and hands it to `give`; before them, for a file, its directory. */
 static void open_listeners(const struct side *listen, const struct options *options, const char *text,
 			   void (*give)(int fd, void *to), void *to)
@@ -239,14 +257,14 @@ static void open_listeners(const struct side *listen, const struct options *opti
 
 	if (is_path(listen))
 		give(clear_path(path), to);
-	/* Nobody connects before the file has its owner and mode. */
-	mask = umask(0777);
+	/* The file is created with its mode, because chmod() would follow a link. */
+	mask = umask(~options->mode & 0777);
 	for (size_t i = 0; i < listener_count(listen); i++) {
 		int fd = listen_at(listen, i);
 
 		if (fd < 0)
 			fail("Failed to listen on %s", text);
-		if (is_path(listen) && (lchown(path, options->uid, options->gid) < 0 || chmod(path, options->mode) < 0)) {
+		if (is_path(listen) && own_socket(path, options) < 0) {
 			int cause = errno;
 
 			unlink(path);
@@ -373,13 +391,14 @@ static void wait_for_end(const struct task *task, pid_t relay_pid, const sigset_
 	waitpid(relay_pid, NULL, 0);
 }
 
-static void allow_many_descriptors(void)
+static void limit_descriptors(size_t listeners)
 {
+	rlim_t wanted = listeners + RELAYED_DESCRIPTORS_MAX;
 	struct rlimit files;
 
 	if (getrlimit(RLIMIT_NOFILE, &files) < 0)
 		return;
-	files.rlim_cur = files.rlim_max;
+	files.rlim_cur = wanted < files.rlim_max ? wanted : files.rlim_max;
 	setrlimit(RLIMIT_NOFILE, &files);
 }
 
@@ -402,7 +421,7 @@ static void __attribute__((noreturn)) keep(char **argv, const struct task *task,
 		fail("instance is not running");
 	if (chdir("/") < 0)
 		fail("enter /");
-	allow_many_descriptors();
+	limit_descriptors(count);
 	log = open(argv[3], O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0640);
 	if (log < 0)
 		fail("open %s", argv[3]);
