@@ -1,5 +1,8 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { insertLoadBalancer } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
+import { getNetwork } from '@incus/db/repositories/networks/networks.repository.js';
 import { NetworksSlice } from '../../../../test/fixtures/networks-slice.js';
+import { withUplink } from './ovn/uplink-choice.js';
 
 let slice: NetworksSlice;
 beforeEach(async () => {
@@ -23,6 +26,16 @@ test('a physical network stores the keys that make it an uplink', async () => {
   expect(await slice.ok('GET', '/1.0/networks/a-long-name-for-an-uplink')).toMatchObject({ type: 'physical', config: UPLINK });
   const { metadata } = await slice.ask('GET', '/1.0/network-allocations');
   expect((metadata as { addresses: string }[]).map(({ addresses }) => addresses)).toEqual(['192.0.2.1/24', '2001:db8::1/64']);
+});
+
+test('a new router gets no address that is in use for a listener on its uplink', async () => {
+  await create('up', 'physical', UPLINK);
+  const config = await slice.store.transaction(async (tx) => {
+    const uplink = getNetwork(tx, '', 'default', 'up');
+    insertLoadBalancer(tx, uplink.id, '192.0.2.10', { description: '', config: {}, backends: [], ports: [] });
+    return withUplink(tx, '', { ...uplink, id: -1, name: 'new', type: 'ovn', config: { network: 'up' } }, () => '2001:db8::2');
+  });
+  expect(config['volatile.network.ipv4.address']).toBe('192.0.2.11');
 });
 
 test.each([

@@ -1,7 +1,6 @@
 import { invalid } from '@incus/base/fault.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue, listItems, quote } from '@incus/api/values/go-text.js';
-import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
 import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
 import { findNetwork, getNetwork, listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import { effectiveProject, getProject } from '@incus/db/repositories/projects/projects.repository.js';
@@ -22,7 +21,7 @@ import {
 import { overlapTest, type Range } from '@incus/base/range-overlap.js';
 import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 import { devicesOn } from '../core/network-devices.js';
-import { hasUplink, routedCheck } from './uplink-choice.js';
+import { hasUplink, listenersOf, routedCheck } from './uplink-choice.js';
 
 /** Addresses on an uplink that lead to one network. */
 interface Claim {
@@ -170,8 +169,7 @@ function claimsOn(view: View, uplink: NetworkRecord): Claim[] {
   const networks = listNetworks(view, ANY_MEMBER, undefined).filter(
     (network) => hasUplink(network) && network.config['network'] === uplink.name,
   );
-  const ids = new Set([uplink, ...networks].map(({ id }) => id));
-  const listeners = [...listNetworkForwards(view), ...listLoadBalancers(view)].filter(({ networkId }) => ids.has(networkId));
+  const listeners = listenersOf(view, [uplink, ...networks]);
   return [
     ...networks.flatMap(claimsOf),
     ...listeners.flatMap(({ networkId, listenAddress }) => claimOf('listener', networkId, listenAddress)),

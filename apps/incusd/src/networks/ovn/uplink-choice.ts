@@ -2,6 +2,8 @@ import { invalid } from '@incus/base/fault.js';
 import { coverTest, type Range } from '@incus/base/range-overlap.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isFalseOrEmpty, listItems, quote } from '@incus/api/values/go-text.js';
+import { listNetworkForwards } from '@incus/db/repositories/networks/network-forwards.repository.js';
+import { listLoadBalancers } from '@incus/db/repositories/networks/network-load-balancers.repository.js';
 import { getNetwork, listNetworks, type NetworkRecord } from '@incus/db/repositories/networks/networks.repository.js';
 import { getProject, type ProjectRecord } from '@incus/db/repositories/projects/projects.repository.js';
 import type { View } from '@incus/db/store/store.js';
@@ -23,6 +25,12 @@ import { DEFAULT_PROJECT } from '../../core/access/caller.js';
 
 /** Whether a network has a router of its own on an uplink. */
 export const hasUplink = (network: Pick<NetworkRecord, 'type'>): boolean => capabilitiesOf(network).routedBy === 'uplink';
+
+/** The forwards and load balancers of some networks. */
+export function listenersOf(view: View, networks: readonly NetworkRecord[]): { networkId: number; listenAddress: string }[] {
+  const ids = new Set(networks.map(({ id }) => id));
+  return [...listNetworkForwards(view), ...listLoadBalancers(view)].filter(({ networkId }) => ids.has(networkId));
+}
 
 const addressKey = (family: IpFamily): string => `volatile.network.ipv${family}.address`;
 
@@ -46,9 +54,10 @@ export function withUplink(view: View, member: string, network: NetworkRecord, o
   const families = ([4, 6] as const).filter((family) => uplinkGateway(uplink.config, family) !== undefined);
   if (families.length === 0)
     throw invalid(`Failed allocating uplink port IPs on network ${quote(name)}: Uplink network doesn't have IPv4 or IPv6 configured`);
+  const listened = listenersOf(view, [uplink, network, ...others]).map(({ listenAddress }) => listenAddress);
   const addresses = families.map((family) => {
     const taken = others.flatMap((one) => one.config[addressKey(family)] ?? []);
-    return [addressKey(family), addressOn(uplink, family, { had: family === 4 ? had4 : had6, taken, ownAddress })] as const;
+    return [addressKey(family), addressOn(uplink, family, { had: family === 4 ? had4 : had6, taken, listened, ownAddress })] as const;
   });
   return { ...config, network: name, ...Object.fromEntries(addresses) };
 }
@@ -73,11 +82,13 @@ function chosenUplink(view: View, member: string, { config }: Pick<ProjectRecord
 interface Wanted {
   readonly had: string | undefined;
   readonly taken: readonly string[];
+  /** The addresses of forwards and load balancers. */
+  readonly listened: readonly string[];
   readonly ownAddress: RouterAddress;
 }
 
 /** A network keeps its address as long as that is in the uplink's subnet. */
-function addressOn(uplink: NetworkRecord, family: IpFamily, { had, taken, ownAddress }: Wanted): string {
+function addressOn(uplink: NetworkRecord, family: IpFamily, { had, taken, listened, ownAddress }: Wanted): string {
   const gateway = uplinkGateway(uplink.config, family);
   const subnet = gateway && networkOf(gateway);
   const current = parseIp(had ?? '');
@@ -92,7 +103,7 @@ function addressOn(uplink: NetworkRecord, family: IpFamily, { had, taken, ownAdd
     if (typeof range === 'string') throw invalid(`${failed}: Failed to parse uplink IPv${family} OVN ranges: ${range}`);
     for (let value = range.start; value <= range.end; value += 1n) {
       const address = formatIp({ family, value });
-      if (!taken.includes(address)) return address;
+      if (!taken.includes(address) && !listened.includes(address)) return address;
     }
   }
   throw invalid(`${failed}: Failed to allocate uplink IPv${family} address: No free IPs available`);
