@@ -99,6 +99,22 @@ test('an instance gets an interface of the host, which has it back whatever ends
   ip('link delete dev tunnel9');
 });
 
+test('the host takes back no interface that a container has put in the place of its own', () => {
+  ip('link add given9 type veth peer name peer9');
+  const index = readFileSync('/sys/class/net/given9/ifindex', 'utf8').trim();
+  ok('launch', 'busybox', 'swap');
+  for (const end of ['config device remove swap eth0', 'stop -f swap']) {
+    if (!existsSync('/sys/class/net/given9')) ip(`link add given9 index ${index} type veth peer name peer9`);
+    ok('config', 'device', 'add', 'swap', 'eth0', 'nic', 'nictype=physical', 'parent=given9', 'name=eth0');
+    for (const line of ['link delete eth0', `link add eth0 index ${index} type bridge`])
+      sh('nsenter', '-n', '-t', String(pidOf('swap')), 'ip', ...line.split(' '));
+    ok(...end.split(' '));
+    expect(existsSync('/sys/class/net/given9')).toBe(false);
+    if (end.startsWith('config')) sh('nsenter', '-n', '-t', String(pidOf('swap')), 'ip', 'link', 'delete', 'eth0');
+  }
+  ok('delete', 'swap');
+});
+
 test('an interface that the host uses is not passed through, and a small MTU of a NIC is not that of its bridge', () => {
   const [bridge, upper] = [`hb${tag}`, `hu${tag}`];
   const add = ['config', 'device', 'add', 'c1', 'lan', 'nic'];

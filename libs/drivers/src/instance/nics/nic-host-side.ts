@@ -18,6 +18,7 @@ import { type FunctionSettings, functionSettings, prepareFunction, restoreFuncti
 import {
   changePortAddress,
   describeInterface,
+  describeToTake,
   holdNetwork,
   leaveNetwork,
   returnInterface,
@@ -143,7 +144,7 @@ export class NicHostSide {
       const before = known.get(nic.device);
       const isKnown = before?.taken?.name === parent;
       const settings = isKnown ? before.settings : virtualFunction && (await functionSettings(virtualFunction.parent, parent));
-      return { ...traceOf(nic), inner: nic.name, taken: isKnown ? before.taken : describeInterface(parent), settings };
+      return { ...traceOf(nic), inner: nic.name, taken: isKnown ? before.taken : await describeToTake(parent), settings };
     };
     const traces = (await Promise.all(nics.map(described))).filter(isTrace);
     if (traces.length === 0) return recorded.length === 0 ? undefined : rm(this.file, { force: true });

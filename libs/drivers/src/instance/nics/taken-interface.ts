@@ -11,6 +11,16 @@ export interface TakenInterface {
   readonly hwaddr: string;
   readonly mtu: number;
   readonly isUp: boolean;
+  /** Absent in the records of release 0.5.0. */
+  readonly nature?: Nature | undefined;
+}
+
+/** What a guest cannot change about an interface. It can choose the name, the index and the address of one that it creates. */
+interface Nature {
+  /** Such as `veth`. Hardware has none, and every interface that a guest creates has one. */
+  readonly kind?: string | undefined;
+  /** The device on its bus, such as a PCI address. Linux tells it since 5.16. */
+  readonly device?: string | undefined;
 }
 
 const IFF_UP = 0x1;
@@ -23,6 +33,12 @@ export function describeInterface(name: string): TakenInterface | undefined {
   const read = (file: string): string => readFileSync(`/sys/class/net/${name}/${file}`, 'utf8').trim();
   const isUp = (Number(read('flags')) & IFF_UP) !== 0;
   return { name, index: Number(read('ifindex')), hwaddr: read('address'), mtu: Number(read('mtu')), isUp };
+}
+
+/** Describes an interface that a guest is about to get. @returns Undefined when the host does not have it. */
+export async function describeToTake(name: string): Promise<TakenInterface | undefined> {
+  const described = describeInterface(name);
+  return described && { ...described, nature: await natureOf(ON_HOST, name) };
 }
 
 /** Gives an InfiniBand interface another address. */
@@ -56,6 +72,48 @@ const isMounted = async (file: string): Promise<boolean> =>
 interface ShownLink {
   readonly ifindex: number;
   readonly ifname: string;
+  readonly parentdev?: string;
+  readonly linkinfo?: { readonly info_kind?: string };
+}
+
+/** The program `ip` in some network namespace. */
+type Ip = readonly [string, ...string[]];
+const ON_HOST: Ip = ['ip'];
+
+async function shownLinks(ip: Ip, ...words: readonly string[]): Promise<readonly ShownLink[]> {
+  const shown = await run([...ip, '-j', ...words]);
+  return shown.exitCode === 0 ? (JSON.parse(shown.stdout) as readonly ShownLink[]) : [];
+}
+
+async function natureOf(ip: Ip, name: string): Promise<Nature | undefined> {
+  const [link] = await shownLinks(ip, '-d', 'link', 'show', 'dev', name);
+  return link && { kind: link.linkinfo?.info_kind, device: link.parentdev };
+}
+
+const differs = ({ nature }: TakenInterface, found: Nature | undefined): boolean =>
+  nature !== undefined && found !== undefined && (nature.kind !== found.kind || (nature.device ?? found.device) !== found.device);
+
+/** Call for an interface that has come from the guest under the name of the taken one. @returns Whether it is a different one. */
+async function discardImpostor(taken: TakenInterface): Promise<boolean> {
+  const found = await natureOf(ON_HOST, taken.name);
+  if (!differs(taken, found)) return false;
+  if (found?.kind !== undefined) await ipBatch([`link delete dev ${taken.name}`]);
+  return true;
+}
+
+/** @returns False if the guest no longer has it: it was unplugged or deleted. */
+async function fetchInterface(taken: TakenInterface, network: string, inner: string): Promise<boolean> {
+  const inside: Ip = ['nsenter', `--net=${network}`, '--', 'ip'];
+  const links = await shownLinks(inside, 'link', 'show');
+  const candidates = [...links.filter(({ ifindex }) => ifindex === taken.index), ...links.filter(({ ifname }) => ifname === inner)];
+  for (const { ifname } of candidates) {
+    if (differs(taken, await natureOf(inside, ifname))) continue;
+    await runOk([...inside, 'link', 'set', 'dev', ifname, 'down']);
+    await runOk([...inside, 'link', 'set', 'dev', ifname, 'netns', String(process.pid), 'name', taken.name]);
+    // A running guest may have exchanged it in the meantime.
+    return !(await discardImpostor(taken));
+  }
+  return false;
 }
 
 /**
@@ -64,21 +122,14 @@ interface ShownLink {
  */
 export async function returnInterface(taken: TakenInterface, network: string, inner: string): Promise<void> {
   const { name, index, hwaddr, mtu, isUp } = taken;
+  // When a container stops, LXC brings back whatever has the index.
+  if (describeInterface(name)?.index === index && (await discardImpostor(taken)) && isHere(name)) return;
   const present = describeInterface(name);
   // After a failed start it has never left, and taking it down would drop the host's routes.
   if (present?.hwaddr === hwaddr && present.mtu === mtu && present.isUp === isUp) return;
   // A different interface has got the name in the meantime.
   if (present !== undefined && present.index !== index && present.hwaddr !== hwaddr) return;
-  if (present === undefined) {
-    const shown = await run(['nsenter', `--net=${network}`, '--', 'ip', '-j', 'link', 'show']);
-    const links = shown.exitCode === 0 ? (JSON.parse(shown.stdout) as readonly ShownLink[]) : [];
-    const found = links.find((link) => link.ifindex === index) ?? links.find((link) => link.ifname === inner);
-    // It was unplugged or deleted.
-    if (found === undefined) return;
-    const inside = ['nsenter', `--net=${network}`, '--', 'ip', 'link', 'set', found.ifname] as const;
-    await runOk([...inside, 'down']);
-    await runOk([...inside, 'netns', String(process.pid), 'name', name]);
-  }
+  if (present === undefined && !(await fetchInterface(taken, network, inner))) return;
   await ipBatch([
     `link set dev ${name} down`,
     // Tunnels, such as those of WireGuard, have none.
