@@ -5,7 +5,8 @@ import { Locks } from '@incus/base/locks.js';
 import { within } from '@incus/base/within.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { instanceOfDevice, instanceOfVolume, profileOfDevice } from '@incus/db/repositories/instances/instance-descriptions.repository.js';
-import { idsOfMember, idsOfProfile } from '@incus/db/repositories/instances/instance-changes.js';
+import { idsOfMember, idsOfProfile, idsOfProject } from '@incus/db/repositories/instances/instance-changes.js';
+import { isSchemaStep } from '@incus/db/store/schema-watch.js';
 import type { Commit, Store, View } from '@incus/db/store/store.js';
 import { lanes } from '@incus/drivers/host/lanes/lanes.js';
 import { clock } from '../../core/clock.js';
@@ -114,6 +115,8 @@ export class DescriptionKeeper {
 
   private hear(commit: Commit): void {
     this.heard = commit.revision;
+    // A new release may write the file differently.
+    if (isSchemaStep(commit)) return this.markAll();
     for (const { table, before, after } of commit.changes) {
       const row = after ?? before ?? {};
       const concerns = OWNERS[table];
@@ -255,6 +258,8 @@ const ofProfile =
     idsOfProfile(view, nodeId, Number(row[column]));
 const ofProfileDevice: Concerned = (view, row, nodeId) =>
   idsOfProfile(view, nodeId, profileOfDevice(view, Number(row['profile_device_id'])) ?? 0);
+const ofRestriction: Concerned = (view, row, nodeId) =>
+  row['key'] === 'restricted' ? idsOfProject(view, nodeId, Number(row['project_id'])) : [];
 
 const present = (id: number | undefined): readonly number[] => (id === undefined ? [] : [id]);
 
@@ -273,6 +278,7 @@ const OWNERS: Readonly<Record<string, Concerned | 'all' | undefined>> = {
   profiles_config: ofProfile('profile_id'),
   profiles_devices: ofProfile('profile_id'),
   profiles_devices_config: ofProfileDevice,
+  projects_config: ofRestriction,
   storage_pools: 'all',
   storage_pools_config: 'all',
 };

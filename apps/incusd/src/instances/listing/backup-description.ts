@@ -1,10 +1,12 @@
 import { Fault } from '@incus/base/fault.js';
 import type { Instance } from '@incus/api/instances/instance.js';
+import { isRestrictedProject } from '@incus/api/projects/project-restrictions.js';
 import type { BackupConfig } from '@incus/drivers/documents/backup-index.js';
 import { ZERO_TIME } from '@incus/api/values/envelope.js';
 import { snapshotCounts } from '@incus/db/repositories/instances/instance-descriptions.repository.js';
 import { listInstanceSnapshots } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { getStoragePool } from '@incus/db/repositories/storage/storage-pools.repository.js';
 import { listVolumeSnapshots } from '@incus/db/repositories/storage/storage-volume-snapshots.repository.js';
 import { getStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
@@ -42,11 +44,13 @@ export function describeForBackup(
   const snapshots = withSnapshots ? listInstanceSnapshots(view, record.id) : [];
   const names = new Set(snapshots.map(({ name }) => name));
   const volumeSnapshots = listVolumeSnapshots(view, volume.id).filter(({ name }) => names.has(name));
+  // The streams of optimized exports and migrations have every file of the volume, so a tenant would get it.
+  const hasPoolConfig = subject.staysInPool === true && !isRestrictedProject(getProject(view, record.project).config);
   return {
     container: rendered,
     snapshots: snapshots.map((snapshot) => renderSnapshot(record, snapshot, undefined)),
     pool: {
-      config: subject.staysInPool === true ? pool.config : {},
+      config: hasPoolConfig ? pool.config : {},
       description: pool.description,
       name: pool.name,
       driver: pool.driver,

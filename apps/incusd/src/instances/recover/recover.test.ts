@@ -62,6 +62,13 @@ beforeEach(async () => {
 });
 
 describe('backup.yaml', () => {
+  test('has no configuration of the pool while the project is restricted', async () => {
+    await slice.ok('PATCH', '/1.0/projects/default', { config: { restricted: 'true' } });
+    expect(JSON.stringify((await described())['pool'])).not.toMatch(/user\.kept|source/);
+    await slice.ok('PATCH', '/1.0/projects/default', { config: { restricted: 'false' } });
+    expect((await described())['pool']).toMatchObject({ config: { 'user.kept': 'yes' } });
+  });
+
   test('follows every change of its instance', async () => {
     expect(await described()).toMatchObject({
       container: { name: 'c', description: 'said', config: { 'user.a': 'b' }, status: 'Stopped' },

@@ -9,6 +9,7 @@ import { buffer, json } from 'node:stream/consumers';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import type { Operation } from '@incus/api/server/operation.js';
 import { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
+import { DescriptionKeeper } from '../../instances/exports/description-keeper.js';
 
 const BACKUPS = '/1.0/instances/c/backups';
 const VOLUMES = '/1.0/storage-pools/pool/volumes/custom';
@@ -66,6 +67,16 @@ test('a direct backup is the body of the reply, and the server writes no file fo
   const names = execFileSync('tar', ['-t'], { input: await buffer(reply), encoding: 'utf8' }).split('\n');
   expect(names).toEqual(expect.arrayContaining(['backup/index.yaml', 'backup/container/rootfs/data', 'backup/container/backup.yaml']));
   expect(await statusOf(reply)).toBe('Success');
+});
+
+test("a backup leaves out the backup.yaml of a snapshot, which has the pool's keys", async () => {
+  await slice.get(DescriptionKeeper).settled();
+  expect(await slice.outcome(await slice.ask('POST', '/1.0/instances/c/snapshots', { name: 'described' }))).toBe('');
+  expect(readdirSync(join(slice.dir, 'storage-pools/pool/containers-snapshots/c/described'))).toContain('backup.yaml');
+  const reply = await download(BACKUPS, { compression_algorithm: 'none' });
+  const names = execFileSync('tar', ['-t'], { input: await buffer(reply), encoding: 'utf8' }).split('\n');
+  expect(names.filter((name) => name.endsWith('backup.yaml'))).toEqual(['backup/container/backup.yaml']);
+  expect(await slice.outcome(await slice.ask('DELETE', '/1.0/instances/c/snapshots/described'))).toBe('');
 });
 
 test('a failure before the first data is an error reply', async () => {

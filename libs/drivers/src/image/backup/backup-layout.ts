@@ -48,8 +48,10 @@ const diskOf = (layout: BackupLayout, snapshot?: string): string => `${treeOf(la
 export async function packedParts(layout: BackupLayout, directory: string, snapshot?: string): Promise<BackedUpTree[]> {
   const name = treeOf(layout, snapshot);
   const disk = layout.hasDisk ? [await packedDisk(directory, diskOf(layout, snapshot))] : [];
-  const without = layout.hasDisk ? { without: DISK_FILE } : {};
-  return layout.files === undefined ? disk : [...disk, { path: directory, name, ...without }];
+  // That of a snapshot may have the configuration of the pool. No import reads it.
+  const description = snapshot !== undefined && layout.files !== 'custom' ? ['backup.yaml'] : [];
+  const without = [...(layout.hasDisk ? [DISK_FILE] : []), ...description];
+  return layout.files === undefined ? disk : [...disk, { path: directory, name, without }];
 }
 
 async function packedDisk(directory: string, name: string): Promise<BackedUpTree> {

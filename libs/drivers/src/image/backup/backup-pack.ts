@@ -11,8 +11,8 @@ export interface BackedUpTree {
   readonly path: string;
   /** What it is called in the archive, such as `backup/container`. */
   readonly name: string;
-  /** Name of a file in it that is left out. */
-  readonly without?: string;
+  /** Names of files in it that are left out. */
+  readonly without?: readonly string[];
   /** A disk that is a device: its content goes into the archive, as a file. */
   readonly isDevice?: boolean;
 }
@@ -85,7 +85,7 @@ const entryOf = (name: string, storedBytes: number): Buffer =>
 
 function tarArguments(scratch: string, trees: readonly BackedUpTree[], hasConfig: boolean): string[] {
   const volume = hasConfig ? trees.at(-1) : undefined;
-  const leftOut = trees.flatMap(({ path, without }) => (without === undefined ? [] : [join(path, without)]));
+  const leftOut = trees.flatMap(({ path, without = [] }) => without.map((file) => join(path, file)));
   if (volume !== undefined) leftOut.push(join(volume.path, 'backup.yaml'));
   const own = volume === undefined ? [] : [{ path: join(scratch, 'backup.yaml'), name: `${volume.name}/backup.yaml` }];
   const all = [...trees, ...own];
