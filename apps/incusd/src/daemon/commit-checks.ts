@@ -1,3 +1,4 @@
+import { GRANTS_STAY_WITH_OBJECTS } from '@incus/db/repositories/access/former-names.repository.js';
 import { GRANTS_COVER_ROUTES, HOSTS_HAVE_ONE_PROJECT } from '@incus/db/repositories/admission/route-claims.js';
 import { LOCKS_STAY_WITH_NAMES } from '@incus/db/repositories/admission/route-locks.js';
 import { DISKS_KEEP_VOLUMES } from '@incus/db/repositories/admission/volume-identity.js';
@@ -17,6 +18,7 @@ export const commitChecks = ({ fakesSizes }: Pick<Settings, 'fakesSizes'>): read
   HOSTS_HAVE_ONE_PROJECT,
   GRANTS_COVER_ROUTES,
   LOCKS_STAY_WITH_NAMES,
+  GRANTS_STAY_WITH_OBJECTS,
   PORTS_FOLLOW_NICS,
   STACKS_ADOPT_POLICY,
   STACKS_KEEP_FORWARDS,

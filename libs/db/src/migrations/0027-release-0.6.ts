@@ -37,8 +37,13 @@ CREATE TABLE former_routes (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, proje
 CREATE INDEX former_routes_project_id_idx ON former_routes (project_id);
 `;
 
+const FORMER_NAMES = `
+CREATE TABLE former_names (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, type TEXT NOT NULL, project TEXT NOT NULL, name TEXT NOT NULL,
+  new_project TEXT, new_name TEXT);
+`;
+
 /** Once it is applied, every member runs release 0.6.0. */
 export const migration: Migration = {
   version: 27,
-  sql: FORMER_DEFAULTS + LOCKS_TO_WORKFLOWS + FAR_DATES + FORMER_ROUTES,
+  sql: FORMER_DEFAULTS + LOCKS_TO_WORKFLOWS + FAR_DATES + FORMER_ROUTES + FORMER_NAMES,
 };

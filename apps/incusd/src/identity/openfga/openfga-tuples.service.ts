@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { deleteFormerName, FORMER_NAMES, listFormerNames } from '@incus/db/repositories/access/former-names.repository.js';
 import { instancesWithKey } from '@incus/db/repositories/instances/instances-by-key.js';
 import {
   hasNamedObject,
@@ -10,9 +11,9 @@ import { globalConfigNow } from '@incus/db/repositories/server/server-config.rep
 import type { Commit, Store, View } from '@incus/db/store/store.js';
 import { findInstance, listInstanceNamesByIds } from '@incus/db/repositories/instances/instances.repository.js';
 import { listProjects } from '@incus/db/repositories/projects/projects.repository.js';
-import { type ObjectType, projectObject, SERVER } from '../../core/access/entitlements.js';
+import { projectObject, SERVER } from '../../core/access/entitlements.js';
 import { OpenFgaClient, type Tuple } from '../../core/access/openfga/openfga-client.js';
-import { isNameable, objectId } from '../../core/access/openfga/openfga-object.js';
+import { idOf, isNameable, objectId } from '../../core/access/openfga/openfga-object.js';
 import { openFgaSettings } from '@incus/api/server/openfga-settings.js';
 import { clock } from '../../core/clock.js';
 import { serviceClient } from '../../core/config/outgoing-calls.js';
@@ -37,8 +38,6 @@ const tagTuplesOf = ({ project, name }: Pick<NamedObject, 'project' | 'name'>, t
     { user: objectId(SERVER), relation: 'server', object: `security_tag:${tag.trim()}` },
     { user: `security_tag:${tag.trim()}`, relation: 'tag', object: objectId({ type: 'instance', project, name }) },
   ]);
-
-const idOf = ({ type, project, name }: NamedObject): string => objectId({ type: type as ObjectType, project, name });
 
 const parentTuple = (one: NamedObject): Tuple =>
   one.type === 'project' || one.project === ''
@@ -75,7 +74,7 @@ interface Present {
 
 /**
  * Tells OpenFGA which objects there are, their tags, and to which project each belongs, so that rights on a project reach what is in it. Who has
- * which rights is the administrator's, and never changed here.
+ * which rights is the administrator's: grants only follow their object through a rename, and are deleted with it.
  */
 @Injectable()
 export class OpenFgaTuples {
@@ -117,6 +116,7 @@ export class OpenFgaTuples {
   private hear({ changes }: Commit): void {
     if (changes.some(({ table }) => table === 'config')) this.follow();
     if (this.client === undefined) return;
+    if (changes.some(({ table, after }) => table === FORMER_NAMES && after !== undefined)) this.duty.resume();
     const found = this.store.readNow((view) => changes.map((change) => changedObjects(view, change)));
     for (const objects of found) {
       if (objects === undefined) this.changed = undefined;
@@ -154,6 +154,7 @@ export class OpenFgaTuples {
     this.changed = new Map();
     // After a failure nobody knows what was written.
     this.present = undefined;
+    await this.handOnGrants(client);
     const present = known ?? (await this.read(client));
     const { added, removed } =
       (changed && (await this.differenceFor(client, present, changed))) ?? (await this.difference(client, present));
@@ -162,6 +163,26 @@ export class OpenFgaTuples {
     for (const tuple of added) present.tuples.set(keyOf(tuple), tuple);
     for (const { relation, object } of added) if (relation === 'tag') present.tagged.add(object);
     if (this.client === client) this.present = present;
+  }
+
+  /** Only a recorded deletion or rename changes grants. An object that a restored database lacks keeps them. */
+  private async handOnGrants(client: OpenFgaClient): Promise<void> {
+    const { term } = this.store.log.status();
+    const grantsOn = async (id: string): Promise<Tuple[]> => (isNameable(id) ? await client.tuples(id) : []).filter((one) => !isOwn(one));
+    for (const { id, former, successor } of this.store.readNow(listFormerNames)) {
+      const grants = await grantsOn(idOf(former));
+      const object = successor && idOf(successor);
+      const moved = object === undefined ? [] : grants.map((grant) => ({ ...grant, object })).filter(isWritable);
+      const there = byKey(object === undefined || moved.length === 0 ? [] : await grantsOn(object));
+      // A new leader may have done this already, and the grants would be those of the next object.
+      if (this.store.log.status().term !== term) return;
+      const added = moved.filter((grant) => !there.has(keyOf(grant)));
+      // In this order, an interruption loses nothing.
+      await client.write(added, []);
+      await client.write([], grants);
+      // Before the next: repeating this one after it could give away the grants of a different object.
+      await this.store.transaction(async (tx) => deleteFormerName(tx, id));
+    }
   }
 
   /** @returns Undefined if a full comparison is needed, because a tag may have lost its last instance or cannot be written. */

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { ServiceClient } from '@incus/client/web/service-client.js';
+import { listFormerNames } from '@incus/db/repositories/access/former-names.repository.js';
 import { completeJoin, insertJoiningNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { type Answer, DaemonSlice, type TlsClient } from '../../../../../test/fixtures/daemon-slice.js';
 import { type OidcServer, startOidcProvider } from '../../../../../test/fixtures/oidc-provider.js';
@@ -173,6 +174,40 @@ test('OpenFGA knows which objects there are, also after it was away, and keeps t
   expect(objects()).not.toContain('project:db instance:db/renamed');
   expect(openFga.tuples).toEqual(expect.arrayContaining([...RIGHTS]));
   expect((await as('alice', 'GET', '/1.0/instances?all-projects=true')).metadata).toHaveLength(2);
+}, 60_000);
+
+const done = async (method: Method, path: string, body?: object): Promise<void> =>
+  expect(await slice.outcome(await slice.ask(method, path, body))).toBe('');
+const grantsOfBob = (): string[] => openFga.tuples.filter(({ user }) => user === 'user:bob@example.org').map(({ object }) => object);
+const seenByBob = async (path: string): Promise<number> => (await as('bob', 'GET', path)).status;
+
+test('grants follow a rename, and do not pass to the next object of a name, also before OpenFGA is told', async () => {
+  const create = (name: string): Promise<void> => done('POST', '/1.0/instances?project=web', { name, source: { type: 'none' } });
+  for (const name of ['moves', 'goes']) await create(name);
+  for (const name of ['old', 'reused']) await slice.ok('POST', '/1.0/projects', { name });
+  for (const object of ['instance:web/moves', 'instance:web/goes', 'instance:web/planned', 'project:old', 'project:reused'])
+    openFga.tuples.push({ user: 'user:bob@example.org', relation: 'viewer', object });
+  openFga.tuples.push({ user: 'user:bob@example.org', relation: 'can_view', object: 'profile:old/default' });
+  // Bob's rights are read again after the first of these changes.
+  openFga.refusesWrites = true;
+  await done('POST', '/1.0/instances/moves?project=web', { name: 'between' });
+  expect([await seenByBob('/1.0/instances/goes?project=web'), await seenByBob('/1.0/projects/reused')]).toEqual([200, 200]);
+  await done('POST', '/1.0/instances/between?project=web', { name: 'moved' });
+  await done('DELETE', '/1.0/instances/goes?project=web');
+  await done('POST', '/1.0/projects/old', { name: 'new' });
+  await slice.ok('DELETE', '/1.0/projects/reused');
+  for (const name of ['moves', 'goes']) await create(name);
+  await slice.ok('POST', '/1.0/projects', { name: 'reused' });
+  const reused = ['/1.0/instances/moves?project=web', '/1.0/instances/goes?project=web', '/1.0/projects/reused'];
+  // The loss of a right closes Bob's connections, also that of this request.
+  await seenByBob('/1.0').catch(String);
+  for (const path of reused) expect(await seenByBob(path)).toBe(403);
+  openFga.refusesWrites = false;
+  await slice.ok('POST', '/1.0/profiles', { name: 'wakes' });
+  await until(() => slice.store.readNow(listFormerNames).length === 0, 25_000, 'the grants');
+  expect(grantsOfBob().sort()).toEqual(['group:one', 'instance:web/moved', 'instance:web/planned', 'profile:new/default', 'project:new']);
+  expect(await seenByBob('/1.0/instances/moved?project=web')).toBe(200);
+  for (const path of reused) expect(await seenByBob(path)).toBe(403);
 }, 60_000);
 
 test('members of the cluster are believed when they ask for somebody, and nobody else', async () => {

@@ -62,26 +62,57 @@ export const hasNamedObject = (view: View, { type, project, name }: NamedObject)
 const CONTAINERS = ['projects', 'storage_pools'];
 const NAMING_COLUMNS = ['name', 'fingerprint', 'project_id', 'storage_pool_id'];
 
+const keepsName = ({ before, after }: CapturedChange): boolean =>
+  before !== undefined && after !== undefined && NAMING_COLUMNS.every((column) => before[column] === after[column]);
+
+const KINDS = [...IN_PROJECTS, ...OF_SERVER, ['network_address_set', 'networks_address_sets', 'name']] as const;
+
+/** @param view Has the project and the pool of the row. */
+function objectOfRow(view: View, table: string, row: CapturedChange['before']): NamedObject | undefined {
+  if (row === undefined || (table === 'storage_volumes' && row['type'] !== CUSTOM)) return undefined;
+  const nameIn = (parent: string, id: CellValue | undefined): string =>
+    view.get<{ name: string }>(`SELECT name FROM ${parent} WHERE id = ?`, id ?? null)?.name ?? '';
+  const name = String(row['name']);
+  if (table === 'projects') return { type: 'project', project: name, name };
+  const project = nameIn('projects', row['project_id']);
+  const [type, , column] = KINDS.find((kind) => kind[1] === table) ?? [];
+  if (type !== undefined && column !== undefined) return { type, project, name: String(row[column]) };
+  const pool = nameIn('storage_pools', row['storage_pool_id']);
+  if (table === 'storage_volumes') return { type: 'storage_volume', project, name: `${pool}/custom/${name}` };
+  return { type: 'storage_bucket', project, name: `${pool}/${name}` };
+}
+
 /**
  * The objects that a changed row may have created or removed.
  * @param view The state after the change, or a later one. @returns Undefined if it may be any.
  */
-export function objectsChangedBy(view: View, { table, before, after }: CapturedChange): NamedObject[] | undefined {
-  if (!NAMED_TABLES.has(table) || (before && after && NAMING_COLUMNS.every((column) => before[column] === after[column]))) return [];
+export function objectsChangedBy(view: View, change: CapturedChange): NamedObject[] | undefined {
+  const { table, before, after } = change;
+  if (!NAMED_TABLES.has(table) || keepsName(change)) return [];
   if (CONTAINERS.includes(table) && before !== undefined) return undefined;
-  const nameIn = (parent: string, id: CellValue | undefined): string =>
-    view.get<{ name: string }>(`SELECT name FROM ${parent} WHERE id = ?`, id ?? null)?.name ?? '';
-  return [before, after].flatMap((row): NamedObject[] => {
-    if (row === undefined || (table === 'storage_volumes' && row['type'] !== CUSTOM)) return [];
-    const name = String(row['name']);
-    if (table === 'projects') return [{ type: 'project', project: name, name }];
-    const project = nameIn('projects', row['project_id']);
-    const [type, , column] = [...IN_PROJECTS, ...OF_SERVER].find((kind) => kind[1] === table) ?? [];
-    if (type !== undefined && column !== undefined) return [{ type, project, name: String(row[column]) }];
-    const pool = nameIn('storage_pools', row['storage_pool_id']);
-    if (table === 'storage_volumes') return [{ type: 'storage_volume', project, name: `${pool}/custom/${name}` }];
-    return [{ type: 'storage_bucket', project, name: `${pool}/${name}` }];
-  });
+  return [before, after].flatMap((row) => objectOfRow(view, table, row) ?? []);
+}
+
+/** An object that was deleted or renamed. */
+export interface EndedName {
+  readonly former: NamedObject;
+  /** Undefined after a deletion. */
+  readonly successor: NamedObject | undefined;
+}
+
+export const TABLES_OF_NAMES: readonly string[] = [...NAMED_TABLES, 'networks_address_sets'];
+
+/** @param before The state without the transaction. @param change Of one of {@link TABLES_OF_NAMES}. */
+export function namesEndedBy(before: View, after: View, change: CapturedChange): EndedName[] {
+  const former = keepsName(change) ? undefined : objectOfRow(before, change.table, change.before);
+  if (former === undefined) return [];
+  const successor = objectOfRow(after, change.table, change.after);
+  // Members may each have a volume or a bucket of one name, and a transaction may replace the row of an object.
+  const mayRemain = successor === undefined || former.type === 'storage_volume' || former.type === 'storage_bucket';
+  if (mayRemain && hasNamedObject(after, former)) return [];
+  if (former.type !== 'project' || successor === undefined) return [{ former, successor }];
+  const within = [...listNamedObjects(after, successor.name), ...listObjectsOfType(after, 'network_address_set', successor.name)];
+  return within.map((one) => ({ former: one.type === 'project' ? former : { ...one, project: former.name }, successor: one }));
 }
 
 const ADDRESS_SETS = `SELECT 'network_address_set', p.name, o.name FROM networks_address_sets o JOIN projects p ON p.id = o.project_id`;

@@ -1,6 +1,7 @@
 /** The upgrade steps that close a way into the server. */
 import { X509Certificate } from 'node:crypto';
 import { wayToRoot } from '@incus/api/projects/ways-to-root.js';
+import { openFgaSettings } from '@incus/api/server/openfga-settings.js';
 import { oidcFallsBackToGroups } from '@incus/api/server/route-settings.js';
 import { ServerConfigValues } from '@incus/api/server/server-config.js';
 import { judgeCertificate } from '@incus/client/certificate-verdict.js';
@@ -8,6 +9,11 @@ import type { ServerFacts } from './server-facts.js';
 
 export const openSso = ({ config }: ServerFacts): string[] =>
   oidcFallsBackToGroups(new ServerConfigValues(config)) ? [`the accounts of ${config['oidc.issuer']}`] : [];
+
+export function openFgaStore({ config }: ServerFacts): string[] {
+  const settings = openFgaSettings(new ServerConfigValues(config));
+  return settings === undefined ? [] : [`the OpenFGA store ${settings.store}`];
+}
 
 export const refusedCertificates = ({ certificates }: ServerFacts): string[] =>
   certificates

@@ -6,7 +6,7 @@ import { isHostDataDisk, SERVICE_KEY } from '@incus/api/server/stack.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isFalse, isTrue } from '@incus/api/values/go-text.js';
 import type { REMOVED_SETTINGS } from '@incus/api/values/removed-keys.js';
-import { endlessTokens, openSso, refusedCertificates, restrictedClients, rootRoles } from './access-steps.js';
+import { endlessTokens, openFgaStore, openSso, refusedCertificates, restrictedClients, rootRoles } from './access-steps.js';
 import { judgedPorts, natBridges, restrictedProjects, ungrantedNetworks } from './network-steps.js';
 import { routesBelowLocks, routesWithOutsideTls, routesWithVisitorLists, weakRoutePasswords } from './route-steps.js';
 import { PREVIOUS, type ServerFacts } from './server-facts.js';
@@ -109,6 +109,11 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     find: restrictedClients,
   },
   { title: 'Trust tokens expire after a day', action: 'Use them within a day of the upgrade, or create new ones.', find: endlessTokens },
+  {
+    title: 'Grants in OpenFGA end with their object',
+    action: 'Delete the grants on names that no object has. Grant again in scripts that create an object anew.',
+    find: openFgaStore,
+  },
   {
     title: 'A role that is as good as root needs a flag',
     action:

@@ -101,7 +101,8 @@ test.each([
   [{ 'openfga.api.url': 'https://fga.example', 'openfga.api.token': 'token', 'openfga.store.id': 'store' }, false],
 ])('with %j, the accounts of an issuer lose their access: %s', (keys, isNamed) => {
   const config = { 'oidc.issuer': 'https://login.example', ...keys };
-  expect(objectsOf({ config })).toEqual(isNamed ? ['the accounts of https://login.example'] : []);
+  const named = objectsOf({ config }).filter((object) => object !== 'the OpenFGA store store');
+  expect(named).toEqual(isNamed ? ['the accounts of https://login.example'] : []);
 });
 
 test('an expired certificate and a role that is as good as root are named', async () => {

@@ -40,13 +40,19 @@ export class OpenFgaAuthorizer implements Authorizer {
 
   /**
    * @param previous Earlier rights of the same person.
+   * @param ended The IDs whose grants were meant for a former object of that name. They count for nothing.
    * @throws Fault `unavailable`, or `forbidden` for a name that OpenFGA cannot have
    */
-  static async of(client: OpenFgaClient, username: string, previous?: OpenFgaAuthorizer): Promise<OpenFgaAuthorizer> {
+  static async of(
+    client: OpenFgaClient,
+    username: string,
+    previous?: OpenFgaAuthorizer,
+    ended: ReadonlySet<string> = new Set(),
+  ): Promise<OpenFgaAuthorizer> {
     const user = userId(username);
     if (username === '*' || !isNameable(user))
       throw new Fault('forbidden', `OpenFGA cannot have a user named ${quote(username)}. Choose a different claim with oidc.claim`);
-    const lists = new Lists(client, user);
+    const lists = new Lists(client, user, ended);
     const onServer = await lists.roles('server', RELATIONS);
     const onProjects = await lists.roles('project', RELATIONS.slice(onServer.length));
     return new OpenFgaAuthorizer(lists, new GrantedRoles([...onServer, ...onProjects]), previous?.unforeseen ?? new Set());
@@ -131,13 +137,15 @@ class Lists {
   constructor(
     private readonly client: OpenFgaClient,
     readonly user: string,
+    private readonly ended: ReadonlySet<string>,
   ) {}
 
   async objects(relation: string, type: ObjectType): Promise<readonly string[]> {
     const startMs = performance.now();
     const ids = await this.client.listObjects(this.user, relation, type);
     this.wasSlow ||= performance.now() - startMs >= LIST_DEADLINE_MS;
-    return ids;
+    if (this.ended.size === 0) return ids;
+    return ids.filter((id) => !this.ended.has(id) && !this.ended.has(objectId(projectObject(objectOf(id).project))));
   }
 
   /** @param roles In ascending order. Each includes those before it, so the search ends at the first that the person lacks. */

@@ -22,7 +22,11 @@ export interface Tuple {
   readonly user: string;
   readonly relation: string;
   readonly object: string;
+  /** An administrator's own model may let a grant depend on one. */
+  readonly condition?: object;
 }
+
+const bare = ({ user, relation, object }: Tuple): Tuple => ({ user, relation, object });
 
 interface Page {
   readonly tuples?: readonly { readonly key: Tuple }[];
@@ -66,14 +70,15 @@ export class OpenFgaClient {
     });
   }
 
-  /** Everything that the store holds. @throws Fault `unavailable` */
-  async tuples(): Promise<Tuple[]> {
+  /** @param of An object. Without it, everything that the store holds. @throws Fault `unavailable` */
+  async tuples(of?: string): Promise<Tuple[]> {
     await this.prepare();
     const tuples: Tuple[] = [];
+    const query = { page_size: TUPLES_MAX, ...(of === undefined ? {} : { tuple_key: { object: of } }) };
     let token = '';
     do {
-      const page = await this.ask<Page>('POST', 'read', { page_size: TUPLES_MAX, ...(token === '' ? {} : { continuation_token: token }) });
-      tuples.push(...(page.tuples ?? []).map(({ key: { user, relation, object } }) => ({ user, relation, object })));
+      const page = await this.ask<Page>('POST', 'read', { ...query, ...(token === '' ? {} : { continuation_token: token }) });
+      for (const { key } of page.tuples ?? []) tuples.push({ ...bare(key), ...(key.condition ? { condition: key.condition } : {}) });
       token = page.continuation_token ?? '';
     } while (token !== '');
     return tuples;
@@ -82,7 +87,7 @@ export class OpenFgaClient {
   /** @throws Fault `unavailable`, also when some of it was written */
   async write(added: readonly Tuple[], removed: readonly Tuple[]): Promise<void> {
     await this.prepare();
-    for (const [key, tuples] of [['deletes', removed] as const, ['writes', added] as const])
+    for (const [key, tuples] of [['deletes', removed.map(bare)] as const, ['writes', added] as const])
       for (let from = 0; from < tuples.length; from += TUPLES_MAX)
         await this.ask('POST', 'write', { [key]: { tuple_keys: tuples.slice(from, from + TUPLES_MAX) } });
   }

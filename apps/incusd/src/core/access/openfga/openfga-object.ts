@@ -1,3 +1,4 @@
+import type { NamedObject } from '@incus/db/repositories/core/named-objects.repository.js';
 import { type ObjectRef, type ObjectType, SERVER } from '../entitlements.js';
 
 /** How Incus names objects in OpenFGA: `instance:PROJECT/NAME`. Only slashes within a part are escaped. */
@@ -19,6 +20,8 @@ export function objectId({ type, project, name }: ObjectRef): string {
   const parts = PARTS[type] === undefined ? [name] : name.split('/');
   return `${type}:${[project, ...parts].map(escape).join('/')}`;
 }
+
+export const idOf = ({ type, project, name }: NamedObject): string => objectId({ type: type as ObjectType, project, name });
 
 /** @param id Of an object of a type that Incus has. */
 export function objectOf(id: string): ObjectRef {

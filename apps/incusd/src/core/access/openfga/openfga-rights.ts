@@ -1,8 +1,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Fault } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
+import { FORMER_NAMES, listFormerNames } from '@incus/db/repositories/access/former-names.repository.js';
 import { globalConfigNow } from '@incus/db/repositories/server/server-config.repository.js';
-import type { Store } from '@incus/db/store/store.js';
+import type { Commit, Store } from '@incus/db/store/store.js';
 import { clock } from '../../clock.js';
 import { serviceClient } from '../../config/outgoing-calls.js';
 import type { Limits, RolesOfGroups } from '../caller.js';
@@ -10,6 +11,7 @@ import { sendsOidcToOpenFga } from '@incus/api/server/route-settings.js';
 import { TlsConnections } from '../tls-connections.js';
 import { OpenFgaAuthorizer } from './openfga-authorizer.js';
 import { OpenFgaClient } from './openfga-client.js';
+import { idOf } from './openfga-object.js';
 import { type Question, questionsFor } from './openfga-questions.js';
 import { openFgaSettings } from '@incus/api/server/openfga-settings.js';
 
@@ -25,6 +27,8 @@ const TRUSTED_MS = 2 * CHECKED_MS;
 interface Known {
   readonly authorizer: OpenFgaAuthorizer;
   readonly atMs: number;
+  /** `OpenFgaRights.nameChanges` when the reading began. */
+  readonly nameChanges: number;
 }
 
 const takesAway = (former: OpenFgaAuthorizer, present: OpenFgaAuthorizer): boolean =>
@@ -39,14 +43,19 @@ export class OpenFgaRights {
   private readonly connections = new TlsConnections();
   /** People who have had a request or an operation under way since the last check. */
   private readonly followed = new Set<string>();
+  /** Counts the commits after which an earlier answer may be about a different object of the same name. */
+  private nameChanges = 0;
   private timer: NodeJS.Timeout | undefined;
 
   constructor(
     private readonly store: Store,
     private readonly nowMs: () => number = clock.nowMs,
   ) {
-    const follow = (): void => this.follow();
-    store.watch(({ changes }) => void (changes.some(({ table }) => table === 'config') && this.follow()), { onGap: follow });
+    const onGap = (): void => {
+      this.nameChanges += 1;
+      this.follow();
+    };
+    store.watch((commit) => this.hear(commit), { onGap });
     this.follow();
   }
 
@@ -89,7 +98,19 @@ export class OpenFgaRights {
     return this.known.get(username)?.authorizer.warning;
   }
 
+  private hear({ changes }: Commit): void {
+    if (changes.some(({ table }) => table === FORMER_NAMES)) this.nameChanges += 1;
+    if (changes.some(({ table }) => table === 'config')) this.follow();
+  }
+
   private async renew(username: string): Promise<void> {
+    const { nameChanges } = this;
+    await this.renewByAge(username);
+    // The first reading may be one that was already under way.
+    while ((this.known.get(username)?.nameChanges ?? nameChanges) < nameChanges) await this.read(username);
+  }
+
+  private async renewByAge(username: string): Promise<void> {
     const known = this.known.get(username);
     const ageMs = known === undefined ? Number.POSITIVE_INFINITY : this.nowMs() - known.atMs;
     if (ageMs >= GOOD_FOR_MS) await this.read(username);
@@ -135,14 +156,16 @@ export class OpenFgaRights {
     if (client === undefined) throw new Fault('unavailable', 'OpenFGA is not configured on this server');
     const asked = this.asked.get(username);
     if (asked !== undefined) return asked;
-    const answer = OpenFgaAuthorizer.of(client, username, this.known.get(username)?.authorizer)
+    const { nameChanges } = this;
+    const ended = new Set(this.store.readNow(listFormerNames).map(({ former }) => idOf(former)));
+    const answer = OpenFgaAuthorizer.of(client, username, this.known.get(username)?.authorizer, ended)
       .then(async (authorizer) => {
         // Rights that were in use are read again, to see whether one was lost. Requests may add to them in the meantime.
         const open = (): Question[] => (this.known.get(username)?.authorizer.granting ?? []).filter((it) => !authorizer.knows(it));
         while (open().length > 0) await authorizer.load(open());
         // An answer of a store that is no longer used counts for nothing.
         if (this.client !== client) throw new Fault('unavailable', 'The configuration of OpenFGA has just changed; try again');
-        this.note(username, authorizer);
+        this.note(username, authorizer, nameChanges);
         return authorizer;
       })
       .finally(() => void (this.asked.get(username) === answer && this.asked.delete(username)));
@@ -150,9 +173,9 @@ export class OpenFgaRights {
     return answer;
   }
 
-  private note(username: string, authorizer: OpenFgaAuthorizer): void {
+  private note(username: string, authorizer: OpenFgaAuthorizer, nameChanges: number): void {
     const before = this.known.get(username);
-    this.known.set(username, { authorizer, atMs: this.nowMs() });
+    this.known.set(username, { authorizer, atMs: this.nowMs(), nameChanges });
     if (before?.authorizer.isLessIn(authorizer) === true) this.connections.drop(username);
   }
 
