@@ -68,11 +68,11 @@ test('an operation that has not committed fails when its token has expired', asy
   expect(await snapshotDuring('x', await operator('expired'), expire)).toEqual([expect.stringContaining(REVOKED), false]);
 });
 
-test('an operation that has not committed fails when a new scriptlet denies it', async () => {
+test.each(['first', 'next'])('an operation that has not committed fails when the %s scriptlet denies it', async (name) => {
   const set = (source: string) => slice.ok('PATCH', '/1.0', { config: { 'authorization.scriptlet': source } });
   const answering = (answer: string): string => `def authorize(details, object, entitlement):\n  return ${answer}\n`;
-  await set(answering('True'));
-  const outcome = await snapshotDuring('y', await operator('scripted'), () => set(answering('False'))).finally(() => set(''));
+  if (name === 'next') await set(answering('True'));
+  const outcome = await snapshotDuring(name, await operator(name), () => set(answering('False'))).finally(() => set(''));
   expect(outcome).toEqual([expect.stringContaining(REDUCED), false]);
 });
 

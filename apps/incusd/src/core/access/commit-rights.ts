@@ -114,7 +114,7 @@ export function checkAgainAtCommit(caller: Caller, asked: Asked, request: Incomi
   // A forwarded request has the rights that its first member found, which may be gone by now.
   const before = caller.identity.kind === 'member' ? limitsOf(caller) : now();
   if (before === undefined) return;
-  admitted.set(caller.requestor, new AdmittedRequest(caller, asked, trust, { before, now }, trust.scriptlet.follower(caller)));
+  admitted.set(caller.requestor, new AdmittedRequest(caller, asked, trust, { before, now }, trust.scriptlet.follower(caller, behind)));
 }
 
 const preconditions = new WeakMap<EventLifecycleRequestor, () => void>();

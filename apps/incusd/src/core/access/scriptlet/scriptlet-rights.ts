@@ -26,6 +26,8 @@ const EVERYBODY = '';
 export class ScriptletRights {
   private scriptlet: AuthorizationScriptlet | undefined;
   private readonly connections = new TlsConnections();
+  /** Of the requests that are subject to a scriptlet, also while there is none. */
+  private readonly logins = new WeakMap<Caller['requestor'], LoginDetails>();
 
   constructor(
     private readonly store: Store,
@@ -48,13 +50,24 @@ export class ScriptletRights {
     const isSubject = route === undefined || route === 'groups' ? SUBJECT_PROTOCOLS.has(caller.requestor.protocol) : route === 'scriptlet';
     if (!isSubject) return undefined;
     if (caller.identity.kind !== 'member') this.connections.use(EVERYBODY, request, response);
-    return this.scriptlet && this.of(caller, { certificate: certificateOf(caller, request), claims: claimsOf(caller, request) });
+    // A request that only reads is not judged again.
+    if (this.scriptlet === undefined && request.method === 'GET') return undefined;
+    const login = { certificate: certificateOf(caller, request), claims: claimsOf(caller, request) };
+    this.logins.set(caller.requestor, login);
+    return this.of(caller, login);
   }
 
-  /** Follows the scriptlet for a request that one has allowed. @returns A function for its successor; undefined while there is none. */
-  follower(caller: Caller): () => ScriptletLimit | undefined {
-    const admitted = this.scriptlet;
-    return () => (caller.scriptlet === undefined || this.scriptlet === admitted ? undefined : this.of(caller, caller.scriptlet.login));
+  /**
+   * @param behind The caller for whom the daemon has sent the request.
+   * @returns A function for the scriptlet that was set since the request arrived; undefined while there is none.
+   */
+  follower(caller: Caller, behind?: Caller): () => ScriptletLimit | undefined {
+    const login = caller.scriptlet?.login ?? this.logins.get((behind ?? caller).requestor);
+    if (login === undefined) return () => undefined;
+    this.logins.set(caller.requestor, login);
+    // The daemon's own request may come after the first scriptlet, and has not passed it.
+    const admitted = caller.scriptlet && this.scriptlet;
+    return () => (this.scriptlet === admitted ? undefined : this.of(caller, login));
   }
 
   /** @returns Undefined when there is no scriptlet. */
