@@ -167,7 +167,8 @@ type Where = { readonly path: string } | { readonly fd: number } | { readonly ho
 function listen(server: SocketServer, where: Where): Promise<void> {
   const place = 'path' in where ? where.path : 'fd' in where ? `descriptor ${where.fd}` : `${where.host ?? '*'}:${where.port}`;
   return new Promise((resolve, reject) => {
-    server.once('error', (cause) => reject(new Fault('invalid', `Cannot listen on ${place}: ${cause.message}`, {}, { cause })));
+    // It stays for failed accepts, which would otherwise stop the daemon.
+    server.on('error', (cause) => reject(new Fault('invalid', `Cannot listen on ${place}: ${cause.message}`, {}, { cause })));
     server.listen(where, () => resolve());
   });
 }
