@@ -32,7 +32,7 @@ test("the colleague's client protects a stack, and ends when a different member 
   const other = cluster.shellOn('m2');
   // The client talks to m1, which then forwards its requests.
   if (laptop.ok(asAnn('incus list -f csv -c L')) === 'm1') other.ok('incus stack move shop --project team --target m2');
-  expect(laptop.ok(asAnn('incus exec web -- echo served'))).toBe('served');
+  expect(laptop.ok(asAnn('incus exec shop-web -- echo served'))).toBe('served');
   other.ok('incus project unshare team ann');
   laptop.refused(asAnn('incus stack list'));
 });
