@@ -48,19 +48,21 @@ function changeText(change: ApplyChange, isStack: boolean): string {
 }
 
 /** One line, or none. */
-export function publicText(routes: ApplyPlan['routes'] = []): string[] {
+export function publicText({ routes = [], new_ports: ports = [] }: ApplyPlan): string[] {
   const urls = new Set(routes.filter((route) => route.becomes_public).map(({ url }) => url));
-  return urls.size === 0 ? [] : [`Becomes public, without a password: ${[...urls].join(', ')}`];
+  const all = [...urls, ...ports.map((port) => `port ${port}`)];
+  return all.length === 0 ? [] : [`Becomes public, without a password: ${all.join(', ')}`];
 }
 
-export function planText({ changes, unchanged, routes = [] }: ApplyPlan, isStack: boolean): string {
+export function planText(plan: ApplyPlan, isStack: boolean): string {
+  const { changes, unchanged, routes = [] } = plan;
   const count = (action: ApplyChange['action']): string => `${changes.filter((change) => change.action === action).length} to ${action}`;
   const summary = changes.length === 0 ? 'No changes' : `Plan: ${count('create')}, ${count('update')}, ${count('delete')}`;
   const urls = routes.map(({ url, instance, port }) => `Route: ${url} -> ${withPort(instance, port)}`);
   return [
     ...changes.map((change) => changeText(change, isStack)),
     ...urls,
-    ...publicText(routes),
+    ...publicText(plan),
     `${summary}, ${unchanged} unchanged`,
     '',
   ].join('\n');

@@ -157,3 +157,11 @@ describe('a route that a different stack has', () => {
     expect(said).toContain('is shared with instance "copy", instance "shop", instance "twin"');
   });
 });
+
+test('a plan names the ports that become public', async () => {
+  const proxy = (listen: string) => ({ type: 'proxy', listen, connect: 'tcp:127.0.0.1:80' });
+  const devices = { web: proxy('tcp:0.0.0.0:18080'), local: proxy('tcp:127.0.0.1:18081') };
+  const post = { set: 'compose.shop', merge: true, objects: [{ ...service('shop', {}), devices }] };
+  expect((await plan(post)).new_ports).toEqual(['18080/tcp']);
+  expect([await apply(post), (await plan(post)).new_ports]).toEqual(['', undefined]);
+});

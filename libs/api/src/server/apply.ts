@@ -202,6 +202,8 @@ export interface ApplyPlan {
   readonly notes: readonly ApplyMessage[];
   /** Those that the instances have afterwards. Absent without any. */
   readonly routes?: readonly PlannedRoute[];
+  /** The ports of the host that are published afterwards and not before, such as `8080/tcp`. Absent without any. */
+  readonly new_ports?: readonly string[];
   /** There are routes, but the proxy is off. */
   readonly proxy_off?: boolean;
 }

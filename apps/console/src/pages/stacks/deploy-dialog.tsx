@@ -94,7 +94,7 @@ export function DeployDialog({ draft, planned, isNew }: DeployProps): ReactNode 
       onSubmit={deploy}
     >
       {isNew && exists && <Notice tone="warning">A stack named {name} exists. This changes it, and uses its volumes.</Notice>}
-      {[...publicText(plan.routes), ...warnings, ...plan.notes.map((note) => `${applyTitle(note)}: ${note.message}`)].map((warning) => (
+      {[...publicText(plan), ...warnings, ...plan.notes.map((note) => `${applyTitle(note)}: ${note.message}`)].map((warning) => (
         <Notice key={warning} tone="warning">
           {warning}
         </Notice>

@@ -19,7 +19,7 @@ import { objectName } from '../../core/access/object-name.js';
 import type { Need } from '../../networks/watches/blocked-traffic.js';
 import { devicesOfType } from '../core/device-selectors.js';
 import { isWildcard } from '../devices/proxy/listen-addresses.js';
-import { type PublishedPorts, publishedPorts } from '../devices/proxy/published-ports.js';
+import { isFromOutside, type PublishedPorts, publishedPorts } from '../devices/proxy/published-ports.js';
 
 type Instance = Pick<InstanceRecord, 'id' | 'project' | 'name' | 'expandedConfig' | 'expandedDevices'>;
 
@@ -49,15 +49,13 @@ export function withMeshAddresses(view: View, { id }: Instance, nics: readonly N
 /** A NIC with the interface of the host through which its packets pass the firewall. */
 type LinkedNic = Nic & { readonly link: string; readonly isManaged: boolean };
 
-const isReachable = ({ first, address }: PublishedPorts): boolean => first > 0 && !/^(127\.|::1$)/.test(address);
-
 /**
  * @param relays Where its relays listen now. A rule for any other port could expose a program of the host. Default: as configured.
  */
 export function instanceNeed(instance: Instance, nics: readonly Nic[], relays?: readonly string[]): Need {
   const linked = nics.map((nic) => withLink(instance, nic)).filter(({ link }) => isPlainLinkName(link));
-  const ports = publishedPorts(instance.expandedDevices).filter(isReachable);
-  const bound = relays?.flatMap((listen) => publishedPorts({ relay: { type: 'proxy', listen } })).filter(isReachable);
+  const ports = publishedPorts(instance.expandedDevices).filter(isFromOutside);
+  const bound = relays?.flatMap((listen) => publishedPorts({ relay: { type: 'proxy', listen } })).filter(isFromOutside);
   const flows = [
     ...linked.filter(({ isManaged }) => !isManaged).flatMap(nicFlows),
     ...(bound ?? ports.filter(({ options }) => !isTrue(options['nat']))).flatMap(relayFlows),

@@ -41,6 +41,7 @@ import { updateScope } from './updates/update-scope.js';
 import { withFormerRoots } from './updates/former-roots.js';
 import { DefaultLimits } from './core/default-limits.js';
 import { remedyFor } from '../../core/http/remedies/remedy-for.js';
+import { newPortsOfObjects } from './core/planned-ports.js';
 import { routesOfObjects } from './core/planned-routes.js';
 import { RouteSharing } from './core/route-sharing.js';
 import { noteIdleSchedule } from './core/schedule-notes.js';
@@ -157,7 +158,7 @@ export class ApplyPlanner {
         unchanged: Math.max(0, tasks.length - changes.length - errors.length),
         errors: withoutSequels(errors),
         notes: scene.notes,
-        ...(errors.length === 0 && routesOfObjects(scene, objects)),
+        ...(errors.length === 0 && { ...routesOfObjects(scene, objects), ...newPortsOfObjects(scene, objects) }),
       };
       const { checkpointed } = scene;
       if (errors.length > 0)

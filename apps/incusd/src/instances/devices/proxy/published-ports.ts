@@ -36,6 +36,8 @@ export const publishedPorts = (devices: Readonly<DevicesMap>): PublishedPorts[] 
     return listen.ports.map((range) => ({ device, options, protocol, address, ...range }));
   });
 
+export const isFromOutside = ({ first, address }: PublishedPorts): boolean => first > 0 && !/^(127\.|::1$)/.test(address);
+
 export const spanOf = ({ protocol, address, port }: HostPort): PortSpan => ({ protocol, address, first: port, last: port });
 
 export const isSameAddress = (a: string, b: string): boolean =>
