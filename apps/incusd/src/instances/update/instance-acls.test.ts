@@ -13,7 +13,7 @@ test('the ACLs of an instance are applied once for each state of the database, a
     store as never,
     { id: 1 } as never,
     {
-      isActive: () => true,
+      activeIds: () => [instance.id],
       exclusiveSoon: (_id: number, _activity: string, work: () => Promise<void>) => work(),
     } as never,
     {
@@ -42,7 +42,14 @@ test("the rules follow a change of a bridge's DNS servers, and no other key", ()
   let hear = (_commit: object): void => undefined;
   const store = { revision: 1, readNow: jest.fn(() => []), watch: (listener: typeof hear) => void (hear = listener) };
   const unused = {} as never;
-  const reconciler = new InstanceAclsReconciler(store as never, unused, unused, unused, unused, pino({ level: 'silent' }));
+  const reconciler = new InstanceAclsReconciler(
+    store as never,
+    unused,
+    { activeIds: () => [] } as never,
+    unused,
+    unused,
+    pino({ level: 'silent' }),
+  );
   reconciler.start();
   const passesAfter = (key: string): number => {
     store.revision += 1;
