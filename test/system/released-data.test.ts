@@ -525,6 +525,8 @@ describe.each(versionsWith('policies'))('the policies and histories of version %
       daemon.incus(line.split(' '), { client: 'ours', env: { INCUS_CONF: join(PLACE, 'ann') } });
     expect(asAnn(`remote add office ${ok(daemon, 'auth client-token user/ann --quiet').trim()}`)).toMatchObject({ status: 0 });
     expect(asAnn('project list office: -f csv -c n').stdout).toMatch(/^team.*\n$/);
+    expect(asAnn('init --empty office:first').stderr).toContain('does not enforce sizes');
+    ok(daemon, 'project unset team limits.disk');
     expect(asAnn('init --empty office:first')).toMatchObject({ status: 0 });
     expect(asAnn('init --empty office:second').stderr).toMatch(/maximum number of instances/i);
     ok(daemon, 'delete first --project team');
