@@ -99,7 +99,7 @@ test('a project with a disk limit takes no larger upload, and no small archive t
 test('a restricted project downloads no disk without a list of image servers', async () => {
   const server = createServer((_request, response) => response.end(readFileSync(raw))).listen(0, '127.0.0.1');
   await once(server, 'listening');
-  incus('project create tenant -c restricted=true');
+  incus('project create tenant -c restricted=true -c restricted.networks.reach=127.0.0.1');
   const source = { type: 'url', url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/disk.raw` };
   await daemon.incusInBackground(['query', '--wait', '-X', 'POST', '/1.0/images?project=tenant', '-d', JSON.stringify({ source })]);
   const [count, operations] = [incus('image list --project tenant -f csv'), incus('query /1.0/operations?project=tenant&recursion=1')];

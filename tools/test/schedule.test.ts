@@ -100,7 +100,7 @@ describe('npm run check', () => {
   });
 
   test('runs the tests of the neighbours for a feature that has none', () => {
-    expect(checked('ingress/core/route-handling.ts')).toEqual(testsBelow('ingress/'));
+    expect(checked('tasks/core/absent-members.ts')).toEqual(testsBelow('tasks/'));
   });
 
   test('runs a long matrix only for its own change, and a changed test alone', () => {
