@@ -56,6 +56,15 @@ test('a renamed volume has its new name after a power cut', async () => {
   expect(readAfterPowerCut((volumes) => readdirSync(volumes))).toEqual(['default_new']);
 });
 
+test('a new volume and its snapshot have their files after a power cut, once their pool is synced', async () => {
+  const made = volume('default_made');
+  await driver.volumes.create(pool, made, never, async (directory) => writeFileSync(join(directory, 'file'), 'content'));
+  await driver.snapshots.create(pool, { ...made, snapshot: 's' }, never);
+  await driver.pools.sync?.(pool);
+  const files = ['default_made/file', '../custom-snapshots/default_made/s/file'];
+  expect(readAfterPowerCut((volumes) => files.map((file) => readFileSync(join(volumes, file), 'utf8')))).toEqual(['content', 'content']);
+});
+
 test('a restored volume has its new content after a power cut, before the former one is deleted', async () => {
   const [restored, file] = [volume('default_restored'), 'default_restored/file'];
   await driver.volumes.create(pool, restored, never);

@@ -131,6 +131,8 @@ import { recordHandlers } from './record-handlers.js';
 import { VOLUME_RECORDS } from '../storage/custom-volumes/volume-handlers.js';
 import { InstanceLinks } from '../storage/instance-volumes/instance-links.js';
 import { changeParticipants } from './change-participants.js';
+import { ChangeRunner } from '../core/changes/change-runner.js';
+import { syncNewData } from '../storage/core/usable-pool.js';
 import { Participants } from '../core/changes/participants.js';
 import { TrustStore } from '../core/access/trust.js';
 import { type TrustedClock, TrustedClockOf } from '../core/member/trusted-clock.js';
@@ -232,6 +234,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     { start: () => void autostart.warnOfObstacles().catch(logFailure('could not probe the instance drivers')) },
 
     { start: () => recovery.register(recordHandlers(nest)) },
+    { start: () => nest.get(ChangeRunner).connect((pool) => syncNewData(nest.get(PoolMounts).usable(pool))) },
     { start: () => nest.get(Participants).register(changeParticipants(nest)) },
     { start: () => nest.get(BootOrder).register(nest.get(StartOrder)) },
     { start: () => nest.get(InterruptedUpdates).expect(journal.list('instance-update')) },

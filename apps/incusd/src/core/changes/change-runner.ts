@@ -10,7 +10,7 @@ import { Log } from '../log.js';
 import { StoreOf } from '../store.port.js';
 import { refusalOf } from '../stalls.js';
 import { Journal } from './journal.js';
-import { describe, type JournalRecord, moveSubject, type Subject, subjectsOf, placeOf } from './records.js';
+import { addsData, describe, type JournalRecord, moveSubject, type Subject, subjectsOf, placeOf } from './records.js';
 import { blockingRename, type Failure, Recovery, unfinished } from './recovery.js';
 import type { Change, ObjectKind } from './participant.js';
 import { Participants } from './participants.js';
@@ -56,6 +56,7 @@ const nounOf = ({ kind }: JournalRecord): string => (kind.endsWith('snapshot') ?
 @Injectable()
 export class ChangeRunner {
   private readonly names = new OrderedLocks<Subject>('instance name');
+  private syncPool: ((pool: string) => Promise<void>) | undefined;
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -64,6 +65,11 @@ export class ChangeRunner {
     @Inject(Participants) private readonly participants: Participants,
     @Log private readonly log: Log,
   ) {}
+
+  /** The storage feature depends on this class, so it cannot be injected. */
+  connect(syncPool: (pool: string) => Promise<void>): void {
+    this.syncPool = syncPool;
+  }
 
   /**
    * Call it while holding the locks of the objects that change.
@@ -159,6 +165,7 @@ export class ChangeRunner {
 
   private async applyAndCommit(steps: readonly Step[], commit: Commit | undefined, progress: Progress): Promise<void> {
     for (const step of steps) await this.apply(step, progress);
+    await this.syncNewData(steps);
     const rows = async (tx: Tx): Promise<void> => {
       for (const step of steps) await step.rows?.(tx);
     };
@@ -174,6 +181,12 @@ export class ChangeRunner {
       throw error;
     }
     progress.unused.clear();
+  }
+
+  /** The rows must not name data that a power cut could take back. */
+  private async syncNewData(steps: readonly Step[]): Promise<void> {
+    const added = steps.flatMap((step) => step.records ?? []).filter(addsData);
+    for (const pool of poolsOf(added)) await this.syncPool?.(pool);
   }
 
   private async apply({ records = [], apply }: Step, { undo, unused, open, failures }: Progress): Promise<void> {

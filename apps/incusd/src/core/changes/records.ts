@@ -127,6 +127,11 @@ export function subjectsOf(record: JournalRecord): readonly Subject[] {
 export const placeOf = (record: JournalRecord): Place =>
   'volume' in record ? record.volume : 'bucket' in record ? record.bucket : { pool: record.name, project: '', name: record.name };
 
+const NEW_DATA: readonly RecordKind[] = ['instance-creation', 'instance-snapshot', 'volume-creation', 'volume-snapshot', 'bucket-creation'];
+
+/** Whether its step adds a volume or a snapshot to a pool. The drivers sync restores and renames themselves. */
+export const addsData = ({ kind }: JournalRecord): boolean => NEW_DATA.includes(kind);
+
 /** For messages: `restore of "web"`. */
 export const describe = (record: JournalRecord): string =>
   `${record.kind.replace(/^(instance|volume)-/, '').replaceAll('-', ' ')} of "${placeOf(record).name}"`;

@@ -122,7 +122,7 @@ export class ImageFetcher {
         continue;
       }
       const target = join(folder, part);
-      await pipeline(response, createWriteStream(target, { mode: 0o600, flush: true }));
+      await pipeline(response, createWriteStream(target, { mode: 0o600 }));
       const { size } = await stat(target);
       if (String(size) !== response.headers['content-length']) throw new Fault('unavailable', 'The member sent an incomplete image');
       for await (const chunk of createReadStream(target)) hash.update(chunk as Buffer);

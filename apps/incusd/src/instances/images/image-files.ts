@@ -119,5 +119,6 @@ async function sizesOf({ metadataPath, rootfsPath }: IncomingFiles): Promise<{ r
 
 async function moveTo(from: string, to: string): Promise<void> {
   await chmod(from, 0o600);
+  await syncPath(from);
   await rename(from, to);
 }

@@ -11,6 +11,9 @@ export interface UsablePool {
 
 export const capabilitiesOf = ({ driver, spec }: UsablePool): PoolCapabilities => driver.definition.capabilities(spec.config);
 
+/** See `Pools.sync`. */
+export const syncNewData = async ({ driver, spec }: UsablePool): Promise<void> => driver.pools.sync?.(spec);
+
 /** Activates a volume or snapshot. @returns its directory */
 export async function activePath({ driver, spec }: UsablePool, from: VolumeRef | SnapshotRef): Promise<string> {
   if ('snapshot' in from) return driver.snapshots.activate(spec, from);

@@ -70,6 +70,7 @@ export class ExportFiles {
 
   async move(place: ExportPlace, from: string, to: string): Promise<void> {
     await rename(this.path(place, from), this.path(place, to));
+    await sync(this.folder(place));
   }
 
   async remove(place: ExportPlace, backup: string): Promise<void> {

@@ -16,7 +16,7 @@ export interface InstanceVolumeTransfers {
   diskBytes(volume: InstanceVolume, snapshot: string | undefined): Promise<number>;
   /** The keys that the pool's driver accepts. The others may come from a different driver. */
   known(volume: InstanceVolume, config: ConfigMap): Record<string, string>;
-  /** See `Volumes.flush`. */
+  /** See `Pools.sync`. */
   flush(volume: InstanceVolume): Promise<void>;
   exists(volume: InstanceVolume): Promise<boolean>;
   /** @param snapshot Undefined: the volume itself. */

@@ -11,7 +11,7 @@ import { InstanceLinks } from './instance-links.js';
 import type { InstanceVolumeTransfers } from './instance-volume-transfers.port.js';
 import { type InstanceVolume, InstanceVolumes } from './instance-volumes.port.js';
 import { limitsOf } from './instance-volumes.service.js';
-import { activePath } from '../core/usable-pool.js';
+import { activePath, syncNewData } from '../core/usable-pool.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { DependentMoves } from '../dependents/dependent-moves.js';
 
@@ -48,9 +48,8 @@ export class InstanceVolumeTransfersService implements InstanceVolumeTransfers {
     return knownConfig(this.mounts.usable(volume.pool).driver, volume, config);
   }
 
-  async flush(volume: InstanceVolume): Promise<void> {
-    const { driver, spec } = this.mounts.usable(volume.pool);
-    await driver.volumes.flush?.(spec, { type: volume.type, diskName: volume.key });
+  flush({ pool }: InstanceVolume): Promise<void> {
+    return syncNewData(this.mounts.usable(pool));
   }
 
   exists(volume: InstanceVolume): Promise<boolean> {

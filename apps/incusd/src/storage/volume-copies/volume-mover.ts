@@ -51,7 +51,6 @@ export class VolumeMover {
     const { from, to } = plan;
     const volume = this.store.readNow((view) => this.planner.recheck(view, plan));
     const snapshots = this.store.readNow((view) => listVolumeSnapshots(view, volume.id));
-    const target = this.mounts.usable(to.pool);
     const copied = { source: { volume, snapshot: undefined }, target: to, config: volume.config, snapshots };
     const rows = async (tx: Tx): Promise<void> => {
       if (!isSameList(listVolumeSnapshots(tx, volume.id), snapshots))
@@ -63,7 +62,6 @@ export class VolumeMover {
     };
     return [
       { records: [{ kind: 'volume-creation', volume: to }], apply: (undo) => this.copies.copyTrees(copied, undo, signal), rows },
-      { apply: async () => target.driver.volumes.flush?.(target.spec, refOf(to)) },
       { records: [{ kind: 'volume-rename', volume: from, to }], apply: () => this.exports.follow(volumePlace(from), volumePlace(to)) },
       { removes: [{ kind: 'volume-creation', volume: from }] },
     ];

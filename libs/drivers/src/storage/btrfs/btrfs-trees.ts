@@ -18,7 +18,7 @@ import {
   snapshotSubvolume,
 } from './subvolumes.js';
 import { transferSubvolume } from './transfer.js';
-import { renameDurably, syncFileSystem } from '../trees/durable.js';
+import { renameDurably, syncPool } from '../trees/durable.js';
 import { chmod, rename } from '../../host/lanes/files.js';
 
 /** Trees of one pool as subvolumes. */
@@ -72,8 +72,8 @@ export class BtrfsTrees implements Trees {
     await (newVolume === undefined ? renameDurably(from, to) : rename(from, to));
   }
 
-  syncContent(path: string): Promise<void> {
-    return syncFileSystem(path);
+  syncContent(poolPath: string): Promise<void> {
+    return syncPool(poolPath);
   }
 
   async reach(): Promise<void> {}

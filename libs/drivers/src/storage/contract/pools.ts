@@ -31,6 +31,8 @@ export interface Pools {
   release(pool: PoolSpec): Promise<void>;
   /** Snapshots that stock Incus and LXD would not find after {@link release}. */
   boundSnapshots(pool: PoolSpec): Promise<SnapshotRef[]>;
+  /** Makes the pool's new volumes and snapshots survive a power cut. Default: they do as soon as they are created. */
+  sync?(pool: PoolSpec): Promise<void>;
   resources(pool: PoolSpec): Promise<PoolResources>;
   /** Only with the capability `fences`: whether the storage answers this member within two seconds. It needs no mount. */
   answers?(pool: PoolSpec): Promise<PoolAnswer>;

@@ -31,8 +31,6 @@ export interface Volumes {
    * @throws Fault that names a volume that is damaged or locked
    */
   activate(pool: PoolSpec, volume: VolumeRef): Promise<void>;
-  /** Writes a new volume and its snapshots to disk, before their source is deleted. */
-  flush?(pool: PoolSpec, volume: VolumeRef): Promise<void>;
   /** In a pool on the network, after an instance has stopped: writes what this host has buffered. @throws Fault if the storage does not take it */
   writeBack?(pool: PoolSpec, volume: VolumeRef): Promise<void>;
   /** Before an instance starts: maps and mounts the volume again if it has failed. @throws Fault while a different instance uses it then */

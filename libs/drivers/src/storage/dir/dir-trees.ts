@@ -5,7 +5,7 @@ import { requireNoMounts } from '../trees/foreign-objects.js';
 import { type Copier, copyVolume } from '../trees/tree-copy.js';
 import type { Trash } from '../trees/tree-removal.js';
 import type { Trees } from '../trees/trees.js';
-import { renameDurably, syncFileSystem } from '../trees/durable.js';
+import { renameDurably, syncPool } from '../trees/durable.js';
 import { mkdir, rename } from '../../host/lanes/files.js';
 import type { Draft } from '../contract/snapshots.js';
 import { type OnProblem, reporting } from '../programs/programs.js';
@@ -101,8 +101,8 @@ export class DirTrees implements Trees {
     else await rename(from, to);
   }
 
-  syncContent(path: string): Promise<void> {
-    return syncFileSystem(path);
+  syncContent(poolPath: string): Promise<void> {
+    return syncPool(poolPath);
   }
 
   async reach(): Promise<void> {}

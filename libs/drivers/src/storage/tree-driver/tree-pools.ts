@@ -86,6 +86,10 @@ export class TreePools implements Pools {
     return (await this.parts.backEnd.boundSnapshots?.(pool)) ?? [];
   }
 
+  async sync(pool: PoolSpec): Promise<void> {
+    await (await this.parts.pools.trees(pool)).syncContent?.(pool.path);
+  }
+
   resources(pool: PoolSpec): Promise<PoolResources> {
     return this.parts.backEnd.resources(pool);
   }

@@ -132,7 +132,7 @@ export class TreeRestores {
     const trees = await this.pools.trees(pool);
     await trees.carrySettings?.(volumePath(pool, volume), staged);
     // The former content is deleted next.
-    await trees.syncContent?.(staged);
+    await trees.syncContent?.(pool.path);
     await this.withFormer(pool, volume, (path) => trees.move(staged, path));
   }
 

@@ -76,10 +76,6 @@ export class TreeVolumes implements Volumes {
     await (await this.parts.pools.trees(pool)).activate?.(volumePath(pool, volume));
   }
 
-  async flush(pool: PoolSpec, volume: VolumeRef): Promise<void> {
-    await (await this.parts.pools.trees(pool)).syncContent?.(volumePath(pool, volume));
-  }
-
   /** A disk has no buffers once it is closed. */
   async writeBack(pool: PoolSpec, volume: VolumeRef): Promise<void> {
     const { definition, backEnd } = this.parts;

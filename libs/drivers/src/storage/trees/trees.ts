@@ -67,8 +67,8 @@ export interface Trees {
   rewrite(path: string, work: (path: string) => Promise<void>): Promise<void>;
   /** Renames a tree in one step. The target's parent exists, and the target does not. @param volume Set when a new volume gets its name. */
   move(from: string, to: string, volume?: VolumeSpec): Promise<void>;
-  /** Writes a tree's content to disk. Default: {@link move} has done so. */
-  syncContent?(path: string): Promise<void>;
+  /** Writes the content and the names of all trees to disk. Default: {@link move} and {@link freeze} have done so. */
+  syncContent?(poolPath: string): Promise<void>;
   /** Makes a tree readable, for example by mounting a snapshot. It stays so until it is moved or discarded. */
   reach(path: string): Promise<void>;
   /** See `Volumes.activate`. Default: every volume of a mounted pool is usable. */
