@@ -1,8 +1,9 @@
-import { describe, expect, test } from '@jest/globals';
-import { isScheduled, isStartupScheduled, type Minute, minuteOf } from './snapshot-schedule.js';
+import { afterEach, describe, expect, jest, test } from '@jest/globals';
+import { isScheduled, isStartupScheduled, lastScheduledMs, nextScheduledMs } from './snapshot-schedule.js';
 
 /** Thursday, November 5th, 2026, 05:10. */
-const AT: Minute = { minute: 10, hour: 5, dayOfMonth: 5, month: 11, dayOfWeek: 4 };
+const AT = new Date(2026, 10, 5, 5, 10).getTime();
+const MINUTE_MS = 60_000;
 
 test.each([
   ['* * * * *', true],
@@ -32,8 +33,8 @@ test.each([
 });
 
 describe('aliases', () => {
-  const minutes = function* (from: Date, days: number): Generator<Minute> {
-    for (let index = 0; index < days * 1440; index++) yield minuteOf(new Date(from.getTime() + index * 60_000));
+  const minutes = function* (from: Date, days: number): Generator<number> {
+    for (let index = 0; index < days * 1440; index++) yield from.getTime() + index * MINUTE_MS;
   };
   const count = (alias: string, instance: number, days: number): number =>
     [...minutes(new Date(2026, 0, 1), days)].filter((minute) => isScheduled(alias, minute, instance)).length;
@@ -53,7 +54,7 @@ describe('aliases', () => {
   test('instances do not all have the same minute', () => {
     const found = new Set<number>();
     for (let instance = 1; instance <= 60; instance++)
-      for (let minute = 0; minute < 60; minute++) if (isScheduled('@hourly', { ...AT, minute }, instance)) found.add(minute);
+      for (let minute = 0; minute < 60; minute++) if (isScheduled('@hourly', AT + minute * MINUTE_MS, instance)) found.add(minute);
     expect(found.size).toBeGreaterThan(30);
   });
 });
@@ -69,5 +70,34 @@ test.each([
   ['5-7', true],
   ['1/2', false],
 ])('the weekday %s names Sunday: %s', (weekday, expected) => {
-  expect(isScheduled(`* * * * ${weekday}`, { ...AT, dayOfWeek: 0 }, 1)).toBe(expected);
+  expect(isScheduled(`* * * * ${weekday}`, new Date(2026, 10, 8).getTime(), 1)).toBe(expected);
+});
+
+describe('in the nights in which summer time begins and ends', () => {
+  const FORWARD = Date.parse('2031-03-30T01:00Z');
+  const BACK = Date.parse('2031-10-26T01:00Z');
+  const HALF_DAY_MS = 720 * MINUTE_MS;
+
+  afterEach(() => void jest.restoreAllMocks());
+
+  test.each([
+    ['0 2 * * 0', FORWARD, ['01:00']],
+    ['30 2 * * *', FORWARD, ['01:00']],
+    ['0,30 1-3 * * *', FORWARD, ['00:00', '00:30', '01:00', '01:30']],
+    ['30 2 * * 1', FORWARD, []],
+    ['30 2 * * *', BACK, ['00:30']],
+    ['0 1-3 * * *', BACK, ['23:00', '00:00', '02:00']],
+  ])('%j near %i is due at %j UTC, for the scheduler and both searches', (schedule, shiftMs, expected) => {
+    // The time zone of Berlin. A test cannot change that of its process.
+    jest.spyOn(Date.prototype, 'getTimezoneOffset').mockImplementation(function (this: Date) {
+      return this.getTime() >= FORWARD && this.getTime() < BACK ? -120 : -60;
+    });
+    const period = { afterMs: shiftMs - HALF_DAY_MS, untilMs: shiftMs + HALF_DAY_MS };
+    const minutes = Array.from({ length: 1440 }, (_, index) => period.afterMs + index * MINUTE_MS);
+    const due = minutes.filter((ms) => isScheduled(schedule, ms, 1));
+    expect(due.map((ms) => new Date(ms).toISOString().slice(11, 16))).toEqual(expected);
+    expect(lastScheduledMs(schedule, 1, period)).toBe(due.at(-1));
+    for (const [index, ms] of due.entries()) expect(nextScheduledMs(schedule, 1, due[index - 1] ?? period.afterMs)).toBe(ms);
+    expect(minutes.filter((ms) => isScheduled('@hourly', ms, 1))).toHaveLength(24);
+  });
 });

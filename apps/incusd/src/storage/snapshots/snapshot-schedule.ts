@@ -1,5 +1,8 @@
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
+
 /** Calendar fields of a minute, in the time zone schedules are meant in. */
-export interface Minute {
+interface Minute {
   readonly minute: number;
   readonly hour: number;
   readonly dayOfMonth: number;
@@ -9,14 +12,19 @@ export interface Minute {
   readonly dayOfWeek: number;
 }
 
-/** In the host's time zone. */
-export const minuteOf = (date: Date): Minute => ({
-  minute: date.getMinutes(),
-  hour: date.getHours(),
-  dayOfMonth: date.getDate(),
-  month: date.getMonth() + 1,
-  dayOfWeek: date.getDay(),
-});
+/** How far the host's clocks are ahead of UTC. */
+const offsetAt = (ms: number): number => -new Date(ms).getTimezoneOffset() * MINUTE_MS;
+
+function minuteOf(ms: number, offsetMs = offsetAt(ms)): Minute {
+  const date = new Date(ms + offsetMs);
+  return {
+    minute: date.getUTCMinutes(),
+    hour: date.getUTCHours(),
+    dayOfMonth: date.getUTCDate(),
+    month: date.getUTCMonth() + 1,
+    dayOfWeek: date.getUTCDay(),
+  };
+}
 
 /** `M` and `H` stand for a minute and an hour of the instance's own, so that not all of them are copied at once. */
 const ALIASES: ReadonlyMap<string, string> = new Map([
@@ -40,8 +48,8 @@ export const isStartupScheduled = (schedule: string): boolean => triggersOf(sche
  *
  * @param instanceId Decides the minute and hour of aliases.
  */
-export const isScheduled = (schedule: string, at: Minute, instanceId: number): boolean =>
-  expressionsOf(schedule, instanceId).some((fields) => isOnDay(fields, at) && isInHour(fields, at.hour) && isAtMinute(fields, at.minute));
+export const isScheduled = (schedule: string, minuteMs: number, instanceId: number): boolean =>
+  expressionsOf(schedule, instanceId).some((fields) => isDueAt(fields, minuteMs));
 
 /** Whether a schedule names any times, as opposed to `@startup` and `@never`. */
 export const isTimed = (schedule: string): boolean => expressionsOf(schedule, 0).length > 0;
@@ -62,40 +70,58 @@ export function nextScheduledMs(schedule: string, instanceId: number, afterMs: n
   return found.length === 0 ? undefined : Math.min(...found);
 }
 
+/** No time zone moves its clocks further for summer time. */
+const SHIFT_MS_MAX = 2 * HOUR_MS;
+
+/**
+ * As in cron, a time that summer time removes is due when the clocks jump, and a time that occurs twice is due only once.
+ * An expression for every hour follows real time instead.
+ */
+function isDueAt(fields: Fields, ms: number): boolean {
+  const offsetMs = offsetAt(ms);
+  const earlierOffsetMs = offsetAt(ms - SHIFT_MS_MAX);
+  if (offsetMs === earlierOffsetMs || isHourly(fields)) return names(fields, minuteOf(ms));
+  const isRepeated = earlierOffsetMs > offsetMs && offsetAt(ms - (earlierOffsetMs - offsetMs)) === earlierOffsetMs;
+  if (isRepeated) return false;
+  for (let shownMs = Math.min(offsetMs, offsetAt(ms - MINUTE_MS)); shownMs <= offsetMs; shownMs += MINUTE_MS)
+    if (names(fields, minuteOf(ms, shownMs))) return true;
+  return false;
+}
+
+const names = (fields: Fields, at: Minute): boolean => isOnDay(fields, at) && isInHour(fields, at.hour) && isAtMinute(fields, at.minute);
+
+const isHourly = (fields: Fields): boolean => Array.from({ length: 24 }, (_, hour) => isInHour(fields, hour)).every(Boolean);
+
+/** Skips the days and hours that the expression does not name. */
 function nextMatchMs(fields: Fields, afterMs: number): number | undefined {
   for (let ms = (Math.floor(afterMs / MINUTE_MS) + 1) * MINUTE_MS; ms < afterMs + SEARCHED_MS;) {
-    const date = new Date(ms);
-    const at = minuteOf(date);
-    if (!isInMonth(fields, at.month)) ms = midnightAfter(ms, new Date(date.getFullYear(), date.getMonth() + 1, 1));
-    else if (!isOnDay(fields, at)) ms = midnightAfter(ms, new Date(date.getFullYear(), date.getMonth(), date.getDate() + 1));
-    else if (!isInHour(fields, at.hour)) ms += (60 - at.minute) * MINUTE_MS;
-    else if (isAtMinute(fields, at.minute)) return ms;
-    else ms += MINUTE_MS;
+    if (isDueAt(fields, ms)) return ms;
+    const at = minuteOf(ms);
+    const hours = isOnDay(fields, at) ? Number(!isInHour(fields, at.hour)) : 24 - at.hour;
+    ms += safeStepMs(ms, Math.max(1, hours * 60 - at.minute));
   }
   return undefined;
 }
-
-/** Where clocks go back across midnight, the first of the two may have passed. */
-const midnightAfter = (ms: number, midnight: Date): number => Math.max(midnight.getTime(), ms + MINUTE_MS);
 
 interface Period {
   readonly afterMs: number;
   readonly untilMs: number;
 }
 
-const MINUTE_MS = 60_000;
-
-/** Steps back in real time, so that a local hour that was skipped is never found. */
 function lastMatchMs(fields: Fields, { afterMs, untilMs }: Period): number | undefined {
   for (let ms = Math.floor(untilMs / MINUTE_MS) * MINUTE_MS; ms > afterMs;) {
-    const at = minuteOf(new Date(ms));
-    // A day may have 23 hours, so its first two are left to the next rounds.
-    if (!isOnDay(fields, at)) ms -= (Math.max(0, at.hour - 2) * 60 + at.minute + 1) * MINUTE_MS;
-    else if (!isInHour(fields, at.hour)) ms -= (at.minute + 1) * MINUTE_MS;
-    else if (isAtMinute(fields, at.minute)) return ms;
-    else ms -= MINUTE_MS;
+    if (isDueAt(fields, ms)) return ms;
+    const at = minuteOf(ms);
+    const minutes = isOnDay(fields, at) ? (isInHour(fields, at.hour) ? 0 : at.minute) : at.hour * 60 + at.minute;
+    ms += safeStepMs(ms, -minutes - 1);
   }
   return undefined;
+}
+
+/** Shortens a step so that a search visits the first minute after each change of the clocks. */
+function safeStepMs(ms: number, minutes: number): number {
+  const crossesShift = offsetAt(ms + minutes * MINUTE_MS) !== offsetAt(ms);
+  return crossesShift && Math.abs(minutes) > 1 ? safeStepMs(ms, Math.trunc(minutes / 2)) : minutes * MINUTE_MS;
 }
 
 type Fields = readonly [minute: string, hour: string, dayOfMonth: string, month: string, dayOfWeek: string];

@@ -10,7 +10,7 @@ import { runScheduled } from '../../core/operations/scheduled-work.js';
 import { StoreOf } from '../../core/store.port.js';
 import { isAllowed } from '../core/restrictions.js';
 import type { OwnSchedule, SnapshotKind, SnapshotOwner } from './snapshot-kind.js';
-import { isScheduled, minuteOf } from './snapshot-schedule.js';
+import { isScheduled } from './snapshot-schedule.js';
 import { Snapshots } from './snapshots.js';
 import { type TrustedClock, TrustedClockOf } from '../../core/member/trusted-clock.js';
 
@@ -138,8 +138,7 @@ export class SnapshotScheduler {
   }
 }
 
-const isScheduledIn = ({ id, value }: OwnSchedule, minutes: readonly number[]): boolean =>
-  minutes.some((ms) => isScheduled(value, minuteOf(new Date(ms)), id));
+const isScheduledIn = ({ id, value }: OwnSchedule, minutes: readonly number[]): boolean => minutes.some((ms) => isScheduled(value, ms, id));
 
 const isHeld = (view: View, kind: SnapshotKind, owner: SnapshotOwner): boolean =>
   isHeldByWorkflow(view, { type: kind.volume(owner).type === 'custom' ? 'volume' : 'instance', id: owner.id });

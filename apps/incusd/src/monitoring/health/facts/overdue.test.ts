@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { isScheduled, lastScheduledMs, minuteOf } from '../../../storage/snapshots/snapshot-schedule.js';
+import { isScheduled, lastScheduledMs } from '../../../storage/snapshots/snapshot-schedule.js';
 import { overdueSince } from './overdue.js';
 
 const at = (day: number, hour: number, minute = 0): number => new Date(2027, 2, day, hour, minute).getTime();
@@ -23,7 +23,7 @@ test.each(['@hourly', '@daily', '@weekly', '*/7 1-3 * * mon', '59 23 25 * *, @st
   (schedule) => {
     const untilMs = at(31, 0, 30);
     let expected = untilMs;
-    while (!isScheduled(schedule, minuteOf(new Date(expected)), 7)) expected -= 60_000;
+    while (!isScheduled(schedule, expected, 7)) expected -= 60_000;
     expect(lastScheduledMs(schedule, 7, { afterMs: 0, untilMs })).toBe(expected);
   },
 );
