@@ -131,8 +131,8 @@ describe.each(versionsWith('formats'))('the stored formats of version %s', (vers
   let facts: Facts;
   beforeEach(async () => {
     facts = unpack(version, 'formats');
-    // The daily prune is overdue by now, and would run beside each test.
-    const noPrune = `UPDATE backup_repositories SET config = json_set(config, '$."prune.schedule"', '@never') || '';`;
+    // The daily upkeep is overdue by now, and would run beside each test.
+    const noPrune = `UPDATE backup_repositories SET config = json_set(config, '$."prune.schedule"', '@never', '$."verify.schedule"', '@never') || '';`;
     writeFileSync(join(PLACE, 'server/database/patch.global.sql'), noPrune);
     daemon = TestDaemon.at(join(PLACE, 'server'), [], [join(ARCHIVES, 'without-kvm.sh')]);
     await launchLater(daemon);

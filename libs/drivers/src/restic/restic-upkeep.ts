@@ -98,16 +98,25 @@ export interface Damage {
   readonly packs: readonly string[];
 }
 
-/** Reads all data. @returns Undefined for a sound repository. @throws ResticFault when it cannot tell */
-export async function checkRepository(
-  restic: Restic,
-  run: Waiting & { readonly onShare: (share: number) => void },
-): Promise<Damage | undefined> {
+/** One of several parts of equal size, counted from 1. The name of a pack decides its part. */
+export interface DataPart {
+  readonly number: number;
+  readonly of: number;
+}
+
+interface CheckRun extends Waiting {
+  readonly onShare: (share: number) => void;
+  /** Default: all data is read. */
+  readonly part?: DataPart | undefined;
+}
+
+/** Checks the structure and reads the data. @returns Undefined for a sound repository. @throws ResticFault when it cannot tell */
+export async function checkRepository(restic: Restic, run: CheckRun): Promise<Damage | undefined> {
   // The lock of a check keeps all backups out for hours. Without it, a prune at the same time looks like damage: so damage is confirmed.
   return (await check(restic, ['--no-lock'], run)) && check(restic, [], run);
 }
 
-async function check(restic: Restic, flags: readonly string[], run: Parameters<typeof checkRepository>[1]): Promise<Damage | undefined> {
+async function check(restic: Restic, flags: readonly string[], { part, ...run }: CheckRun): Promise<Damage | undefined> {
   const seen = { first: '', packs: [] as string[], hasErrors: false };
   const onComplaint = (text: string): void => {
     if (seen.first === '' && /\b[0-9a-f]{8}/.test(text) && !/lock/i.test(text)) seen.first = text.slice(0, 300);
@@ -118,8 +127,9 @@ async function check(restic: Restic, flags: readonly string[], run: Parameters<t
     const percent = /([\d.]+)%\s+\d+ \/ \d+ packs/.exec(line)?.[1];
     if (percent !== undefined) run.onShare(Number(percent) / 100);
   });
+  const data = part === undefined ? '--read-data' : `--read-data-subset=${part.number}/${part.of}`;
   try {
-    await restic.run(['check', '--read-data', ...flags], { ...run, limits: 'download', onComplaint, output });
+    await restic.run(['check', data, ...flags], { ...run, limits: 'download', onComplaint, output });
     return undefined;
   } catch (error) {
     if (!seen.hasErrors || !failedBy(error, 'other')) throw error;

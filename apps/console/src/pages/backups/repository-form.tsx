@@ -14,7 +14,7 @@ import { backEndOf, KEPT, SecretFields, secretFlags, secretsOf } from './secret-
 export const SETTINGS = [
   [
     { key: 'prune.schedule', label: 'Prune schedule', unset: '@daily' },
-    { key: 'verify.schedule', label: 'Verify schedule', unset: '@never' },
+    { key: 'verify.schedule', label: 'Verify schedule', unset: 'A part each day' },
   ],
   [
     { key: 'server.schedule', label: 'Control plane schedule', unset: '@never' },

@@ -100,8 +100,10 @@ test('a damaged repository is critical, and jobs and repositories are metrics', 
     expect.stringContaining(`incus_backup_job_last_success_timestamp_seconds${web} 1`),
     `incus_backup_job_failed${web} 0`,
     'incus_backup_job_failed{repository="offsite",type="prune"} 0',
+    'incus_backup_job_failed{repository="offsite",type="verify"} 0',
     `incus_backup_job_overdue${web} 1`,
     'incus_backup_job_overdue{repository="offsite",type="prune"} 0',
+    'incus_backup_job_overdue{repository="offsite",type="verify"} 0',
     'incus_backup_repository_damaged{repository="offsite"} 1',
   ]);
 });

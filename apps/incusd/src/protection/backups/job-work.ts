@@ -3,12 +3,14 @@ import type { BackupRepositoryVerifyPost } from '@incus/api/storage/backup-repos
 import type { BackupJobState } from '@incus/db/repositories/backups/backup-jobs.repository.js';
 import { removeStaleLocks } from '@incus/drivers/restic/restic-upkeep.js';
 import type { Caller } from '../../core/access/caller.js';
+import { clock } from '../../core/clock.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { ResticRunner } from './core/restic-runner.js';
 import { progressOf } from './core/work-order.js';
 import type { Job } from './jobs/job-plans.js';
 import { BackupMaker } from './making/backup-maker.js';
 import { TrialRestores } from './restoring/trial-restores.js';
+import { dueParts } from './upkeep/daily-parts.js';
 import { RepositoryPruner } from './upkeep/repository-pruner.js';
 import { RepositoryVerifier } from './upkeep/repository-verifier.js';
 import { warningsOf } from '../../core/operations/operation-warnings.js';
@@ -58,12 +60,15 @@ export class JobWork {
       return {};
     }
     if (kind === 'verify') {
-      const post = request.verify ?? { restore: false, repair: false, name: '' };
+      const parts = repository.config['verify.schedule'] ? undefined : dueParts(before.coveredUntil, clock.nowMs());
+      const post = request.verify ?? { restore: false, repair: false, name: '', parts };
       await this.verifier.verify(post, order, (checks) => operation.updateMetadata({ checks }));
       return {};
     }
     const dueMs = request.dueMs?.(before);
-    const stored = dueMs === undefined || before.error === '' ? undefined : await this.maker.findSince(subject, dueMs, order);
+    // In a damaged repository, only a backup that was read back counts.
+    const mayBeStored = dueMs !== undefined && before.error !== '' && repository.damage === undefined;
+    const stored = mayBeStored ? await this.maker.findSince(subject, dueMs, order) : undefined;
     if (stored !== undefined) return { backup: stored.id, succeededAt: stored.created_at };
     const backup = await this.maker.make(subject, { ...order, full: request.full ?? false, images: request.images }, warningsOf(operation));
     operation.updateMetadata({ backup });

@@ -96,7 +96,7 @@ function planOf(job: Job, schedule: string, stateOf: StateOf): JobPlan[] {
 export function plansOfRepositories(view: View, stateOf = storedIn(view)): JobPlan[] {
   return listBackupRepositories(view).flatMap((repository) =>
     (['server', 'prune', 'verify'] as const).flatMap((kind) => {
-      const schedule = timed(repository.config[`${kind}.schedule`] ?? (kind === 'prune' ? '@daily' : ''));
+      const schedule = timed(repository.config[`${kind}.schedule`] ?? (kind === 'server' ? '' : '@daily'));
       return planOf({ kind, repository, subject: undefined }, schedule, stateOf);
     }),
   );

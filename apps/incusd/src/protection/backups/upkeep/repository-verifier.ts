@@ -12,6 +12,7 @@ import {
   checkRepository,
   clearUnreadableSnapshots,
   type Damage,
+  type DataPart,
   dropDamagedData,
   forgetSnapshots,
   salvage,
@@ -32,6 +33,11 @@ import { Findings } from '../jobs/job-claims.js';
 import { listBackupJobs, updateBackupJob } from '@incus/db/repositories/backups/backup-jobs.repository.js';
 import { listImageSnapshots } from '../core/stored-images.js';
 
+export interface Verification extends BackupRepositoryVerifyPost {
+  /** Default: all data is read. */
+  readonly parts?: readonly DataPart[] | undefined;
+}
+
 type Report = (check: BackupCheck) => void;
 
 /** Proves that the backups of a repository can be restored. */
@@ -44,15 +50,16 @@ export class RepositoryVerifier {
   ) {}
 
   /** @param show Gets the checks at the end, also when that is a failure. @throws Fault when a check fails */
-  async verify(post: BackupRepositoryVerifyPost, order: WorkOrder, show: (checks: readonly BackupCheck[]) => void): Promise<void> {
+  async verify(post: Verification, order: WorkOrder, show: (checks: readonly BackupCheck[]) => void): Promise<void> {
     const checks: BackupCheck[] = [];
     const report: Report = (check) => void checks.push(check);
     try {
       // First, so that a wrong name is refused before all data is read.
       if (post.restore && order.caller !== undefined) await this.tryRestores(order.caller, post.name, order, report);
-      await this.checkData(post.repair, order, report);
+      await this.checkData(post, order, report);
       checks.push(...(await checkRecords(this.store, order, post.repair)));
-      checks.push(...(await this.sources.checkAll(order)));
+      // It reads whole disks, so once for each round of the parts.
+      if (post.parts?.some(({ number }) => number === 1) ?? true) checks.push(...(await this.sources.checkAll(order)));
     } finally {
       show(checks);
     }
@@ -61,14 +68,20 @@ export class RepositoryVerifier {
       throw new Findings(`${failed.length} of ${checks.length} checks failed, first ${failed[0].subject}: ${failed[0].error}`);
   }
 
-  private async checkData(repairs: boolean, order: WorkOrder, report: Report): Promise<void> {
+  private async checkData({ repair: repairs, parts }: Verification, order: WorkOrder, report: Report): Promise<void> {
     const { repository, restic, progress, signal } = order;
-    const run = { signal, onLocked: progress.onLocked, onShare: (share: number) => progress.step('Reading all data')(share, 1) };
+    const showShare = progress.step(parts === undefined ? 'Reading all data' : 'Reading a part of the data');
+    const run = { signal, onLocked: progress.onLocked, onShare: (share: number) => showShare(share, 1) };
     const common = { kind: 'repository', subject: repository.name } as const;
+    const repairAdvice = `. Run "incus backup verify ${repository.name} --repair"`;
+    // A sound part does not prove that known damage is gone.
+    if (parts !== undefined && repository.damage !== undefined)
+      return report({ ...common, error: `${repository.damage.text}${repairAdvice}`, note: '' });
     progress.say('Checking the repository');
     // A backup with a newer layout stops a repair before its first change.
     if (repairs) await knownContents(restic, repository, signal);
-    let damage = await checkRepository(restic, run);
+    let damage: Damage | undefined;
+    for (const part of parts ?? [undefined]) damage ??= await checkRepository(restic, { ...run, part });
     let note = '';
     let blocking: string[] = [];
     if (damage !== undefined) {
@@ -97,7 +110,7 @@ export class RepositoryVerifier {
     if (damage === undefined && (repository.damage !== undefined || note !== '')) await this.record(order, undefined);
     const removal =
       blocking.length === 0 ? '' : `. restic cannot remove ${blocking.join(', ')}. Remove that from the repository, and repair again`;
-    const advice = repairs ? removal : `. Run "incus backup verify ${repository.name} --repair"`;
+    const advice = repairs ? removal : repairAdvice;
     report({ ...common, error: damage === undefined ? '' : `${damage.text}${advice}`, note });
   }
 
