@@ -23,8 +23,8 @@ type BringsNoFiles =
   | `pools.${string}`
   | `${Contract}.${'list' | 'rename' | 'delete' | 'finish' | 'undo' | 'has' | 'validate' | 'send' | 'update'}${string}`
   | `${Contract}.${'path' | 'activate' | 'deactivate'}`
-  | `volumes.${'surrender' | 'flush' | 'empty' | 'exists' | 'setSize' | 'delegate' | 'openFiles' | 'usageBytes' | 'prepare' | 'checkForeignObjects'}`
-  | `snapshots.${'directory' | 'areAtomic' | 'rewrite' | 'capture' | 'canCapture' | 'mark'}`
+  | `volumes.${'surrender' | 'empty' | 'exists' | 'setSize' | 'delegate' | 'openFiles' | 'usageBytes' | 'prepare' | 'checkForeignObjects'}`
+  | `snapshots.${'directory' | 'areAtomic' | 'rewrite' | 'capture' | 'captureByCopy' | 'canCapture' | 'mark'}`
   | `transfers.${'types' | 'canStreamSnapshots'}`;
 
 /** Only cluster members send these, and only volumes that have passed the check on arrival there. */

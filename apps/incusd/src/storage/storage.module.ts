@@ -74,6 +74,7 @@ import { MemberVolumeMoves } from './volume-migration/member-volume-moves.js';
 import { VolumeDeparture } from './volume-migration/volume-departure.js';
 import { VolumePlanController } from './custom-volumes/volume-plan.controller.js';
 import { VolumeReplacements } from './volume-exports/volume-replacements.js';
+import { StillReads } from './custom-volumes/still-reads.js';
 import { VolumeInstants } from './custom-volumes/volume-instants.js';
 
 export const storageDriversProvider = {
@@ -140,6 +141,7 @@ const dependents = [
     DaemonStorageTargets,
     VolumeHandlers,
     VolumeInstants,
+    StillReads,
     VolumeLocks,
     VolumeCopyService,
     VolumeMovePlanner,

@@ -28,7 +28,7 @@ export const BUCKET_BACKUP_KEYS = ['backups.keep', 'backups.repository', 'backup
 export const BACKUP_TEXTS = {
   'backups.keep': ['Backups that stay in `backups.repository`, such as `7d,4w,12m`: the last of 7 days, 4 weeks and 12 months.', 'all'],
   'backups.quiesce': [
-    "Flushes a VM's file systems for a backup, and freezes a container where the pool has no instant snapshots. On a volume, also for its snapshots and copies.",
+    "Flushes a VM's file systems for a backup, and freezes a container where the pool has no instant snapshots. Also for exports, and on a volume for its snapshots and copies.",
     '`true`',
   ],
   'backups.repository': ['The backup repository for `backups.schedule` and `backups.keep`.', 'none'],

@@ -75,6 +75,8 @@ const RECOVERS: Readonly<Record<Activity, boolean>> = {
 export interface LockOptions {
   /** A limit on the wait for the lock. */
   readonly timeoutMs?: number;
+  /** Ends that wait. */
+  readonly signal?: AbortSignal | undefined;
   /** The work changes only the configuration, and must run while the pool is silent or a recovery fails. */
   readonly leavesFiles?: boolean;
 }
@@ -165,7 +167,12 @@ export class InstanceRuntime {
    * Runs `work` while holding the instance's lock.
    * @throws Fault `internal` with the message of Incus if the wait ends first
    */
-  exclusive<T>(id: number, activity: Activity, work: () => Promise<T>, { timeoutMs, leavesFiles = false }: LockOptions = {}): Promise<T> {
+  exclusive<T>(
+    id: number,
+    activity: Activity,
+    work: () => Promise<T>,
+    { timeoutMs, signal, leavesFiles = false }: LockOptions = {},
+  ): Promise<T> {
     const requireSameProject = this.projectGuard(id);
     const locked = async (): Promise<T> => {
       if (this.departed.has(id)) throw instanceMoved(this.moves.untilFree(id));
@@ -191,7 +198,7 @@ export class InstanceRuntime {
         : (silenceOf(disks()) ?? new Fault('internal', `Instance is busy running a "${holder}" operation`));
     };
     const mayGiveUp = timeoutMs !== undefined || !CONCLUDING.includes(activity);
-    return this.locks.run(id, locked, lockWait({ timeoutMs, disks: mayGiveUp ? disks : undefined }, busy));
+    return this.locks.run(id, locked, lockWait({ timeoutMs, signal, disks: mayGiveUp ? disks : undefined }, busy));
   }
 
   /** Like {@link exclusive}, with the usual limit on the wait. */

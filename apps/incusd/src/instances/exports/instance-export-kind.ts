@@ -87,8 +87,7 @@ export class InstanceExportKind implements ExportKind<InstanceRecord> {
   }
 
   private packAll(instance: InstanceRecord, order: PackOrder): Promise<void> {
-    if (order.rootOnly === true) return this.packWith(instance, order, { described: [], trees: [] });
-    return this.dependents.packing(instance, order.withSnapshots, (dependents) => this.packWith(instance, order, dependents));
+    return this.dependents.packing(instance, order, (dependents) => this.packWith(instance, order, dependents));
   }
 
   private async packWith(instance: InstanceRecord, order: PackOrder, dependents: PackedDependents): Promise<void> {
@@ -106,13 +105,16 @@ export class InstanceExportKind implements ExportKind<InstanceRecord> {
     const snapshots = config.snapshots.map((snapshot) => snapshot.name);
     const references = this.store.readNow((view) => describeReferences(view, this.store.cluster, instance, config.snapshots));
     const indexed = { ...config, dependent_volumes: dependents.described, x_references: references };
+    const pool = this.mounts.usable(volume.pool);
+    const ref = { type: volume.type, diskName: volume.key };
     const packed = {
-      ref: { type: volume.type, diskName: volume.key },
+      ref,
       layout: LAYOUTS[instance.type],
       index: { name: instance.name, type: instance.type, snapshots, config: indexed },
-      dependents: dependents.trees,
+      dependents: dependents.archived,
+      atInstant: dependents.atInstant({ instance, pool, ref }, order.signal),
       description: backupConfigYaml(config),
     } as const;
-    await packVolume(this.mounts.usable(volume.pool), packed, order);
+    await packVolume(pool, packed, order);
   }
 }

@@ -4,13 +4,13 @@ import { Fault } from '@incus/base/fault.js';
 import type { Caller } from '../../core/access/caller.js';
 import { type EventHub, EventHubOf } from '../../core/events/event-hub.js';
 import { eventOf } from '../core/instance-events.js';
-import { InstanceRuntime } from '../core/instance-runtime.js';
+import { InstanceRuntime, type LockOptions } from '../core/instance-runtime.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { ChangeRunner } from '../../core/changes/change-runner.js';
 import { type Disk, onStall } from '../../core/stalls.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
-import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
+import { type Attachment, attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volume-attachments.js';
 import type { Store } from '@incus/db/store/store.js';
 import { isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
 import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
@@ -41,13 +41,15 @@ export class WriterHolds implements VolumeWriters {
 
   writersOf(volume: StorageVolumeRecord): Writers {
     const isShared = this.store.readNow((view) => sharedDriverOf(view, volume.pool)) !== undefined;
-    const attached = this.store
-      .readNow((view) => attachmentsOf(view, volume))
-      .filter(({ instance, device }) => !isTrue(instance.expandedDevices[device]?.['readonly']));
+    const attached = this.writableAttachments(volume);
     return {
       here: inLockOrder(attached.map(({ instance }) => instance).filter((instance) => this.runsOrStarts(instance))),
       areElsewhere: isShared && attached.some((one) => isOfRunning(one) && !this.runsOrStarts(one.instance)),
     };
+  }
+
+  usersOf(volume: StorageVolumeRecord): InstanceRecord[] {
+    return this.writableAttachments(volume).map(({ instance }) => instance);
   }
 
   isAttached(volume: StorageVolumeRecord): boolean {
@@ -58,10 +60,10 @@ export class WriterHolds implements VolumeWriters {
     return this.runtime.isStarting(id);
   }
 
-  frozen<T>({ caller, writers, locked = [], timeoutMs = LOCK_TIMEOUT_MS, targets = [] }: Hold, work: () => Promise<T>): Promise<T> {
+  frozen<T>({ caller, writers, locked = [], timeoutMs = LOCK_TIMEOUT_MS, targets = [], signal }: Hold, work: () => Promise<T>): Promise<T> {
     const all = inLockOrder(writers);
     const unlocked = all.filter(({ id }) => !locked.includes(id));
-    return this.withLocks(unlocked, timeoutMs, () =>
+    return this.withLocks(unlocked, { timeoutMs, signal }, () =>
       nested(all, (instance, inner) => this.stillFor(targets, caller, instance, inner), work),
     );
   }
@@ -75,7 +77,7 @@ export class WriterHolds implements VolumeWriters {
         if (outcome.status === 'rejected') throw outcome.reason;
     };
     try {
-      await this.withLocks(all, WRITER_WAIT_MS, async () => {
+      await this.withLocks(all, { timeoutMs: WRITER_WAIT_MS }, async () => {
         for (const instance of all) {
           const resume = await this.freeze(undefined, instance);
           if (resume !== undefined) resumes.push(() => this.resumeLocked(instance, resume));
@@ -198,12 +200,18 @@ export class WriterHolds implements VolumeWriters {
   }
 
   /** All locks come first, so that no guest is frozen while a different one is busy. */
-  private withLocks<T>(instances: readonly InstanceRecord[], timeoutMs: number, work: () => Promise<T>): Promise<T> {
-    return nested(instances, ({ id }, inner) => this.runtime.exclusive(id, 'snapshot', inner, { timeoutMs }), work);
+  private withLocks<T>(instances: readonly InstanceRecord[], wait: LockOptions, work: () => Promise<T>): Promise<T> {
+    return nested(instances, ({ id }, inner) => this.runtime.exclusive(id, 'snapshot', inner, wait), work);
+  }
+
+  private writableAttachments(volume: StorageVolumeRecord): Attachment[] {
+    return this.store
+      .readNow((view) => attachmentsOf(view, volume))
+      .filter(({ instance, device }) => !isTrue(instance.expandedDevices[device]?.['readonly']));
   }
 
   /** Its lock either delays the start, or is free only when there is a guest to freeze. */
-  private runsOrStarts({ id, nodeId, config }: InstanceRecord): boolean {
+  runsOrStarts({ id, nodeId, config }: InstanceRecord): boolean {
     if (this.runtime.isActive(id)) return true;
     return nodeId === this.thisMember.id && isBetweenRestarts(config);
   }

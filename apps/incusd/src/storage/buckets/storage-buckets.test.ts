@@ -442,3 +442,22 @@ test('a start removes the data of an interrupted creation or deletion, and keeps
     [],
   ]);
 });
+
+test('an export of a bucket is of one instant, and a write during it waits', async () => {
+  const s3 = await create('busy');
+  await s3.ask('PUT', '/busy/count', 'before');
+  const { snapshots } = slice.pools;
+  const capture = snapshots.captureByCopy!.bind(snapshots);
+  let written: Promise<unknown> | undefined;
+  const spy = jest.spyOn(snapshots, 'captureByCopy').mockImplementation(async (...order) => {
+    written = s3.ask('PUT', '/busy/count', 'later');
+    await until(() => readdirSync(join(volumeOf('busy'), '.staging')).length === 2, 5_000, 'the staged object');
+    return capture(...order);
+  });
+  expect(await slice.outcome(await slice.ask('POST', `${BUCKETS}/busy/backups`, { name: 'b', compression_algorithm: 'none' }))).toBe('');
+  spy.mockRestore();
+  await written;
+  const file = join(slice.dir, 'backups/buckets/pool/default_busy/b');
+  expect(execFileSync('tar', ['-xOf', file, 'backup/bucket/count']).toString()).toBe('before');
+  expect(readFileSync(join(volumeOf('busy'), 'data/count'), 'utf8')).toBe('later');
+});

@@ -16,6 +16,8 @@ export interface Hold {
   readonly locked?: readonly number[];
   /** The wait for each other lock has a limit, because its holder may be waiting for a volume that the caller has. */
   readonly timeoutMs?: number;
+  /** Ends the wait for the locks. */
+  readonly signal?: AbortSignal;
   /** If one stalls, the writers run again at once, and the work fails at its end. */
   readonly targets?: readonly Disk[];
 }
@@ -23,6 +25,9 @@ export interface Hold {
 /** Implemented by the instances feature. */
 export interface VolumeWriters {
   writersOf(volume: StorageVolumeRecord): Writers;
+  /** The instances that can write to it when they run. */
+  usersOf(volume: StorageVolumeRecord): InstanceRecord[];
+  runsOrStarts(instance: InstanceRecord): boolean;
   /** Whether a start could add a writer. */
   isAttached(volume: StorageVolumeRecord): boolean;
   isStarting(id: number): boolean;

@@ -3,10 +3,11 @@ import { invariant } from '@incus/base/invariant.js';
 import { isFalse, quote } from '@incus/api/values/go-text.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { Draft } from '@incus/drivers/storage/contract/snapshots.js';
 import type { Caller } from '../../core/access/caller.js';
 import type { Disk } from '../../core/stalls.js';
 import { nested } from '../core/nested.js';
-import { capabilitiesOf, copySource, withDraft } from '../core/usable-pool.js';
+import { capabilitiesOf, copySource, type UsablePool, withDraft } from '../core/usable-pool.js';
 import { refOf } from '../core/volume-names.js';
 import type { VolumeWriters } from '../core/volume-writers.port.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
@@ -17,7 +18,7 @@ import { VolumeLocks } from './volume-locks.js';
 /** A writer may be starting, stopping or taking a snapshot of its own. */
 export const WRITER_WAIT_MS = 60_000;
 const POLL_MS = 50;
-const PAUSE_ADVICE = 'With backups.quiesce=false on the volume they run on, which can damage a database in the snapshot';
+const PAUSE_ADVICE = 'With backups.quiesce=false on the volume they run on, which can damage a database in the copy';
 
 interface Reading {
   readonly caller: Caller | undefined;
@@ -29,6 +30,8 @@ interface JointReading extends Omit<Reading, 'volume'> {
   readonly volumes: readonly StorageVolumeRecord[];
   /** The instances whose locks the caller has. They are frozen too. */
   readonly locked: readonly InstanceRecord[];
+  /** Further instances that are frozen. */
+  readonly unlocked?: readonly InstanceRecord[];
 }
 
 /**
@@ -56,30 +59,17 @@ export class VolumeInstants {
     if (!this.writers.isAttached(volume)) return this.frozen(reading, [], take);
     const { driver, spec } = this.mounts.usable(volume.pool);
     const draft = await driver.snapshots.draft?.(spec, { pool: spec, from: refOf(volume) }, signal);
-    if (draft === undefined && this.mayTear(volume)) this.warnOfPause(reading);
-    try {
-      await this.frozen(reading, [], take);
-    } finally {
-      await draft?.release();
-    }
+    await this.frozenAfter(draft, reading, [], take);
   }
 
-  /** Without a draft the writers would be frozen for the whole copy, so it only warns then. */
   async copy(reading: Reading, target: Disk & { readonly pool: string }, copy: () => Promise<void>): Promise<void> {
-    const { caller, volume, signal } = reading;
-    if (!this.isCopied(volume) || !this.writers.isAttached(volume)) return copy();
+    const { volume, signal } = reading;
+    if (volume.contentType === 'iso' || !this.mayFreeze(volume) || !this.writers.isAttached(volume)) return copy();
+    const from = this.mounts.usable(volume.pool);
     const to = this.mounts.usable(target.pool);
-    const source = await copySource(this.mounts.usable(volume.pool), refOf(volume), to);
-    const draft = this.mayFreeze(volume) ? await to.driver.snapshots.draft?.(to.spec, source, signal) : undefined;
-    if (draft === undefined) {
-      this.warnIfWritten(caller, volume);
-      return copy();
-    }
-    try {
-      await this.frozen(reading, [target], copy);
-    } finally {
-      await draft.release();
-    }
+    if (await copiesFromSnapshot(from, to)) return copy();
+    const draft = await to.driver.snapshots.draft?.(to.spec, await copySource(from, refOf(volume), to), signal);
+    await this.frozenAfter(draft, reading, [target], copy);
   }
 
   /** The instances that {@link together} would freeze now. It needs no lock. */
@@ -89,23 +79,14 @@ export class VolumeInstants {
 
   /** For copies of several volumes, each within its pool. No pool takes those at one instant. */
   together(reading: JointReading, targets: readonly Disk[], copy: () => Promise<void>): Promise<void> {
-    const volumes = reading.volumes.filter((volume) => this.mayFreeze(volume));
     return nested(
       reading.volumes,
       (volume, inner) => withDraft(this.mounts.usable(volume.pool), refOf(volume), reading.signal, inner),
-      () => this.allFrozen({ ...reading, volumes }, targets, copy),
+      () => this.allFrozen(reading, targets, copy),
     );
   }
 
-  /** For a reader that freezes nothing. It needs no lock. */
-  warnIfWritten(caller: Caller | undefined, volume: StorageVolumeRecord): void {
-    if (this.mayTear(volume))
-      caller?.warn?.(
-        `Volume ${quote(volume.name)} is read while it is in use, which can damage a database in the result. Use a snapshot of it`,
-      );
-  }
-
-  private get writers(): VolumeWriters {
+  get writers(): VolumeWriters {
     invariant(this.connected !== undefined, 'the instances feature is connected');
     return this.connected;
   }
@@ -114,13 +95,7 @@ export class VolumeInstants {
     return contentType !== 'iso' && capabilitiesOf(this.mounts.usable(pool)).copiesSnapshots === true;
   }
 
-  private mayTear(volume: StorageVolumeRecord): boolean {
-    if (!this.isCopied(volume)) return false;
-    const { here, areElsewhere } = this.writers.writersOf(volume);
-    return here.length > 0 || areElsewhere;
-  }
-
-  private mayFreeze({ pool, config }: StorageVolumeRecord): boolean {
+  mayFreeze({ pool, config }: StorageVolumeRecord): boolean {
     return !isFalse(config['backups.quiesce'] || this.mounts.usable(pool).spec.config['volume.backups.quiesce']);
   }
 
@@ -131,16 +106,33 @@ export class VolumeInstants {
     else caller.warn(text);
   }
 
+  /** Without a draft, the writers are frozen for the whole copy. */
+  private async frozenAfter(
+    draft: Draft | undefined,
+    reading: Reading,
+    targets: readonly Disk[],
+    work: () => Promise<void>,
+  ): Promise<void> {
+    if (draft === undefined && this.writers.writersOf(reading.volume).here.length > 0) this.warnOfPause(reading);
+    try {
+      await this.frozen(reading, targets, work);
+    } finally {
+      await draft?.release();
+    }
+  }
+
   private frozen({ volume, ...reading }: Reading, targets: readonly Disk[], work: () => Promise<void>): Promise<void> {
     return this.allFrozen({ ...reading, volumes: [volume], locked: [] }, targets, work);
   }
 
-  private async allFrozen(
-    { caller, volumes, locked, signal }: JointReading,
+  /** Runs `work` while no instance of this member writes to the volumes. */
+  async allFrozen(
+    { caller, locked, unlocked = [], signal, ...reading }: JointReading,
     targets: readonly Disk[],
     work: () => Promise<void>,
   ): Promise<void> {
     const { newWriters } = this.locks;
+    const volumes = reading.volumes.filter((volume) => this.mayFreeze(volume));
     const writersNow = (): InstanceRecord[] =>
       volumes.flatMap((volume) =>
         this.writers.writersOf(volume).here.filter(({ id }) => !(this.writers.isStarting(id) && newWriters.isQueued(volume, id))),
@@ -150,8 +142,8 @@ export class VolumeInstants {
     for (let isDone = false; !isDone;) {
       // A start either ends, or waits for the volume's lock to fill it.
       await until(() => !writersNow().some(({ id }) => this.writers.isStarting(id)), WRITER_WAIT_MS, POLL_MS, signal);
-      const writers = [...locked, ...writersNow()];
-      const hold = { caller, writers, locked: locked.map(({ id }) => id), timeoutMs: WRITER_WAIT_MS, targets };
+      const writers = [...locked, ...unlocked, ...writersNow()];
+      const hold = { caller, writers, locked: locked.map(({ id }) => id), timeoutMs: WRITER_WAIT_MS, targets, signal };
       isDone = await this.writers.frozen(hold, async () => {
         const hasAll = writersNow().every(({ id }) => writers.some((held) => held.id === id));
         if (hasAll) await nested(volumes, (volume, inner) => newWriters.keptOut(volume, targets, inner), work);
@@ -159,4 +151,10 @@ export class VolumeInstants {
       });
     }
   }
+}
+
+/** Whether the driver itself copies from a snapshot: by a clone within a pool, or by a stream between two of its pools. */
+async function copiesFromSnapshot(from: UsablePool, to: UsablePool): Promise<boolean> {
+  if (from.spec.name === to.spec.name) return from.driver.snapshots.canCapture(from.spec);
+  return from.driver === to.driver && from.driver.backups !== undefined;
 }

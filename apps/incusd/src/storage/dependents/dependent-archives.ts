@@ -12,11 +12,12 @@ import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage
 import type { Store, View } from '@incus/db/store/store.js';
 import type { DependentBackupConfig } from '@incus/drivers/documents/backup-index.js';
 import { dependentLayout } from '@incus/drivers/image/backup/backup-layout.js';
-import type { BackedUpTree } from '@incus/drivers/image/backup/backup-pack.js';
 import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.js';
 import type { Caller } from '../../core/access/caller.js';
 import { StoreOf } from '../../core/store.port.js';
-import { treesOf, unpackVolume } from '../exports/volume-archive.js';
+import { type StillReading, StillReads } from '../custom-volumes/still-reads.js';
+import { type ArchivedVolume, type PackedVolume, unpackVolume } from '../exports/volume-archive.js';
+import type { PackOrder } from '../exports/export-kind.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { layoutOf } from '../volume-exports/volume-export-kind.js';
 import { describeVolume } from '../volume-exports/volume-export-render.js';
@@ -28,7 +29,9 @@ import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 
 export interface PackedDependents {
   readonly described: readonly DependentBackupConfig[];
-  readonly trees: readonly BackedUpTree[];
+  readonly archived: readonly ArchivedVolume[];
+  /** Gives `packVolume` these volumes and the root volume of their instance at one instant. */
+  readonly atInstant: (root: NonNullable<StillReading['root']>, signal: AbortSignal) => PackedVolume['atInstant'];
 }
 
 export interface ImportedDependent extends ImportedVolume {
@@ -71,15 +74,22 @@ export class DependentArchives {
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(DependentLocks) private readonly locks: DependentLocks,
     @Inject(VolumeImportService) private readonly imports: VolumeImportService,
+    @Inject(StillReads) private readonly reads: StillReads,
   ) {}
 
   /** Their snapshots do not change until `pack` ends. */
-  packing(owner: Owner, withSnapshots: boolean, pack: (dependents: PackedDependents) => Promise<void>): Promise<void> {
-    return this.locks.hold(owner, { onlyReads: true }, async (dependents) => {
+  packing(owner: Owner, { withSnapshots, rootOnly }: PackOrder, pack: (dependents: PackedDependents) => Promise<void>): Promise<void> {
+    const packAll = async (dependents: readonly Dependent[]): Promise<void> => {
       const packed = [];
       for (const dependent of dependents) packed.push(await this.packed(dependent, withSnapshots));
-      await pack({ described: packed.map(({ described }) => described), trees: packed.flatMap(({ trees }) => trees) });
-    });
+      const volumes = dependents.map(({ volume }) => volume);
+      await pack({
+        described: packed.map(({ described }) => described),
+        archived: packed.map(({ archived }) => archived),
+        atInstant: (root, signal) => (read) => this.reads.run({ volumes, root, signal }, read),
+      });
+    };
+    return rootOnly === true ? packAll([]) : this.locks.hold(owner, { onlyReads: true }, packAll);
   }
 
   /** @param instance The new instance: its disks say where the volumes go. The volume of a disk that it lacks is left out. @throws Fault */
@@ -113,6 +123,6 @@ export class DependentArchives {
     const described = this.store.readNow((view) => describeDependent(view, this.mounts.memberId(view), volume, withSnapshots));
     await usable.driver.volumes.activate(usable.spec, refOf(volume));
     const snapshots = described.volume_snapshots.map(({ name }) => name);
-    return { described, trees: await treesOf(usable, refOf(volume), dependentLayout(layoutOf(volume), device), snapshots) };
+    return { described, archived: { pool: usable, ref: refOf(volume), layout: dependentLayout(layoutOf(volume), device), snapshots } };
   }
 }

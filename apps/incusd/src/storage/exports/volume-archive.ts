@@ -9,6 +9,7 @@ import type { StorageDriver } from '@incus/drivers/storage/driver.js';
 import type { ReceiveRequest } from '@incus/drivers/storage/contract/backups.js';
 import { requireNoChildren } from '@incus/drivers/storage/contract/volumes.js';
 import { mkdir, mkdtemp, rm } from '@incus/drivers/host/lanes/files.js';
+import type { Captures, PlacedVolume } from '../core/captures.js';
 import type { UsablePool } from '../core/usable-pool.js';
 import type { PackOrder } from './export-kind.js';
 
@@ -19,8 +20,16 @@ export interface PackedVolume {
   readonly index: Omit<BackupIndex, 'backend' | 'pool' | 'optimized'> & { readonly snapshots: readonly string[] };
   /** `backup.yaml` in the volume; undefined: without. */
   readonly description: string | undefined;
-  /** The trees of dependent volumes. With them the backup is never optimized. */
-  readonly dependents?: readonly BackedUpTree[];
+  /** With dependent volumes the backup is never optimized. */
+  readonly dependents?: readonly ArchivedVolume[];
+  /** Runs `read` with the data of one instant. The streams of a driver are of one instant by themselves. */
+  readonly atInstant: (read: (captures: Captures) => Promise<void>) => Promise<void>;
+}
+
+/** A volume whose directories and disks go into an archive. */
+export interface ArchivedVolume extends PlacedVolume {
+  readonly layout: BackupLayout;
+  readonly snapshots: readonly string[];
 }
 
 /** Writes a backup: trees and disks, or streams of the pool's own driver. */
@@ -37,8 +46,13 @@ export async function packVolume({ driver, spec }: UsablePool, volume: PackedVol
   );
   const archive = { index, compression, target, sink, notesDirectory, onProgress, signal };
   if (streams === undefined) {
-    const trees = [...dependents, ...(await treesOf({ driver, spec }, ref, layout, snapshots))];
-    return packBackup({ ...archive, config: description, trees });
+    const all = [...dependents, { pool: { driver, spec }, ref, layout, snapshots }];
+    for (const one of all) await requireNoChildren(one.pool, one.ref);
+    return volume.atInstant(async (captures) => {
+      const trees: BackedUpTree[] = [];
+      for (const one of all) trees.push(...(await treesOf(one, captures.directoryOf(one))));
+      await packBackup({ ...archive, config: description, trees });
+    });
   }
   const folder = await mkdtemp(`${target}.streams-`);
   try {
@@ -51,18 +65,12 @@ export async function packVolume({ driver, spec }: UsablePool, volume: PackedVol
 }
 
 /** The directories and disks of an active volume and its snapshots, with their names in an archive. */
-export async function treesOf(
-  pool: UsablePool,
-  ref: VolumeRef,
-  layout: BackupLayout,
-  snapshots: readonly string[],
-): Promise<BackedUpTree[]> {
+async function treesOf({ pool, ref, layout, snapshots }: ArchivedVolume, directory: string): Promise<BackedUpTree[]> {
   const { driver, spec } = pool;
-  await requireNoChildren(pool, ref);
   const trees: BackedUpTree[] = [];
   for (const snapshot of snapshots)
     trees.push(...(await packedParts(layout, await driver.snapshots.activate(spec, { ...ref, snapshot }), snapshot)));
-  return [...trees, ...(await packedParts(layout, driver.volumes.path(spec, ref)))];
+  return [...trees, ...(await packedParts(layout, directory))];
 }
 
 /** What is unpacked. */

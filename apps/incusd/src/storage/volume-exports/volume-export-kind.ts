@@ -11,11 +11,12 @@ import { createReadStream, createWriteStream } from '@incus/drivers/host/lanes/s
 import type { ExportPlace } from '../core/export-place.js';
 import { volumeOwner } from '../core/owner-key.js';
 import type { ExportKind, PackOrder } from '../exports/export-kind.js';
-import { packVolume } from '../exports/volume-archive.js';
+import { type PackedVolume, packVolume } from '../exports/volume-archive.js';
 import { StoreOf } from '../../core/store.port.js';
 import { activePath } from '../core/usable-pool.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { addressOf, refOf, volumePlace } from '../core/volume-names.js';
+import { StillReads } from '../custom-volumes/still-reads.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { describeVolume } from './volume-export-render.js';
 
@@ -40,6 +41,7 @@ export class VolumeExportKind implements ExportKind<StorageVolumeRecord> {
     @StoreOf private readonly store: Store,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(VolumeLocks) private readonly locks: VolumeLocks,
+    @Inject(StillReads) private readonly reads: StillReads,
   ) {}
 
   owner(view: View, id: number): StorageVolumeRecord {
@@ -93,6 +95,7 @@ export class VolumeExportKind implements ExportKind<StorageVolumeRecord> {
     const config = await this.store.read((view) => describeVolume(view, this.owner(view, volume.id), order.withSnapshots));
     const snapshots = config.volume_snapshots.map((snapshot) => snapshot.name);
     const index = { name: volume.name, type: 'custom', snapshots, config } as const;
-    await packVolume(pool, { ref: refOf(volume), layout: layoutOf(volume), index, description: undefined }, order);
+    const atInstant: PackedVolume['atInstant'] = (read) => this.reads.run({ volumes: [volume], signal: order.signal }, read);
+    await packVolume(pool, { ref: refOf(volume), layout: layoutOf(volume), index, description: undefined, atInstant }, order);
   }
 }

@@ -17,7 +17,6 @@ import { PoolMounts } from '../pools/pool-mounts.js';
 import { addressOf, type NamedVolume, projectOfVolume, requireCustom } from '../core/volume-names.js';
 import { VolumeExportKind } from './volume-export-kind.js';
 import { renderVolumeExport } from './volume-export-render.js';
-import { VolumeInstants } from '../custom-volumes/volume-instants.js';
 
 /** Backups of custom volumes, as requests name them. */
 @Injectable()
@@ -28,7 +27,6 @@ export class VolumeExportsService {
     @Inject(VolumeExportKind) private readonly kind: VolumeExportKind,
     @Inject(Exports) private readonly exports: Exports,
     @Inject(StreamedExports) private readonly streamed: StreamedExports,
-    @Inject(VolumeInstants) private readonly instants: VolumeInstants,
   ) {}
 
   async list(caller: Caller, named: NamedVolume): Promise<StorageVolumeBackup[]> {
@@ -55,7 +53,6 @@ export class VolumeExportsService {
       requireAllowed(view, projectOfVolume(view, caller.project, 'custom'), 'backup');
       return this.volume(caller, view, named);
     });
-    this.instants.warnIfWritten(caller, volume);
     const compression = post.compression_algorithm || this.store.readNow((view) => defaultCompression(view));
     const { name, expires_at: expiresAt, volume_only: withoutSnapshots, optimized_storage: optimized } = post;
     const wanted = { name, expiresAt, compression, withoutSnapshots, optimized };

@@ -25,6 +25,7 @@ import { activePath, type UsablePool } from '../core/usable-pool.js';
 import { PoolMounts } from '../pools/pool-mounts.js';
 import { describeVolume } from '../volume-exports/volume-export-render.js';
 import { addressOf, type NamedVolume, refOf, requireCustom } from '../core/volume-names.js';
+import { StillReads } from '../custom-volumes/still-reads.js';
 import { VolumeLocks } from '../custom-volumes/volume-locks.js';
 import { travelTypes } from './volume-travel.js';
 import { VolumeDeparture } from './volume-departure.js';
@@ -52,6 +53,7 @@ export class VolumeSourceService {
     @Inject(VolumeLocks) private readonly locks: VolumeLocks,
     @Inject(Migrations) private readonly migrations: Migrations,
     @Inject(VolumeDeparture) private readonly departure: VolumeDeparture,
+    @Inject(StillReads) private readonly reads: StillReads,
   ) {}
 
   /** @throws Fault before any operation is made */
@@ -105,17 +107,22 @@ export class VolumeSourceService {
         VolumeSnapshots: config.volume_snapshots.filter(isWanted),
       }),
     });
-    await pool.driver.transfers.send(pool.spec, from, {
+    const order = {
       channel: peer.fs,
       type: accepted.type,
       snapshots: accepted.snapshots,
       refresh: accepted.refresh,
       volumeOnly: !withSnapshots,
-      // Instances that have the volume attached keep writing to it.
+      // With backups.quiesce=false, instances keep writing to the volume.
       allowInconsistent: true,
       signal,
       onProgress: progressOn(operation, volume.name),
-    });
+    };
+    const send = (captured?: string): Promise<void> => pool.driver.transfers.send(pool.spec, from, { ...order, captured });
+    // A pool that can capture a volume does so by itself.
+    const isStill = snapshot !== undefined || wish.departs === true || volume.contentType === 'iso';
+    if (isStill || (await pool.driver.snapshots.canCapture(pool.spec))) await send();
+    else await this.reads.run({ volumes: [volume], signal }, (captures) => send(captures.find({ pool, ref })));
     await accepted.outcome;
   }
 

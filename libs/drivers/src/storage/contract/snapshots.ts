@@ -57,6 +57,8 @@ export interface Snapshots {
   areAtomic(pool: PoolSpec): Promise<boolean>;
   /** As {@link create}, for reading. @returns Undefined where that would copy the data: on `dir` and thick `lvm`. */
   capture(pool: PoolSpec, volume: VolumeRef, signal: AbortSignal): Promise<Capture | undefined>;
+  /** For a pool that has no {@link capture}: copies the data, and uses a {@link draft}. The caller holds the writers. */
+  captureByCopy?(pool: PoolSpec, volume: VolumeRef, signal: AbortSignal): Promise<Omit<Capture, 'disk'>>;
   /** Only with the capability `tracksChanges`. A VM may write to the disk meanwhile. */
   mark?(pool: PoolSpec, volume: VolumeRef, order: DiskMark): Promise<MarkedDisk>;
   /** Whether {@link capture} has a result. */

@@ -1,7 +1,9 @@
+import { randomUUID } from 'node:crypto';
+import { join } from 'node:path';
 import { conflict } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
-import type { Snapshots } from '../contract/snapshots.js';
-import type { CopySource, Fill, PoolSpec, SnapshotRef } from '../contract/specs.js';
+import type { Capture, Snapshots } from '../contract/snapshots.js';
+import type { CopySource, Fill, PoolSpec, SnapshotRef, VolumeRef } from '../contract/specs.js';
 import { snapshotPath, snapshotsPath, sourcePath, volumePath } from '../layout/volume-layout.js';
 import { copySmallTree } from '../../host/lanes/copy-tree.js';
 import { rename, rm } from '../../host/lanes/files.js';
@@ -33,6 +35,13 @@ export class FakeSnapshots implements Snapshots {
 
   capture(): Promise<undefined> {
     return Promise.resolve(undefined);
+  }
+
+  async captureByCopy(pool: PoolSpec, volume: VolumeRef, signal: AbortSignal): Promise<Omit<Capture, 'disk'>> {
+    await this.steps.run('createSnapshot', signal);
+    const path = join(pool.path, `.capture-${randomUUID()}`);
+    await copySmallTree(volumePath(pool, volume), path);
+    return { path, release: () => rm(path, { recursive: true, force: true }) };
   }
 
   canCapture(): Promise<boolean> {

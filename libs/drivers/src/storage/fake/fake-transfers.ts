@@ -25,7 +25,7 @@ export class FakeTransfers implements Transfers {
   async send(pool: PoolSpec, from: VolumeRef | SnapshotRef, order: SendOrder): Promise<void> {
     await this.steps.run('sendOver', order.signal);
     for (const snapshot of order.snapshots) await sendDocument(order.channel, await readFiles(snapshotPath(pool, { ...from, snapshot })));
-    await sendDocument(order.channel, await readFiles(sourcePath({ pool, from })));
+    await sendDocument(order.channel, await readFiles(order.captured ?? sourcePath({ pool, from })));
   }
 
   async receive(pool: PoolSpec, volume: VolumeSpec, order: ReceiveOrder): Promise<void> {

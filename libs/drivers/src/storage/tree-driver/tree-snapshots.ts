@@ -93,6 +93,14 @@ export class TreeSnapshots implements Snapshots {
     }
   }
 
+  async captureByCopy(pool: PoolSpec, volume: VolumeRef, signal: AbortSignal): Promise<Omit<Capture, 'disk'>> {
+    const { pools, staging } = this.parts;
+    const trees = await pools.trees(pool);
+    let path = '';
+    await staging.copyLike(pool, volume, { pool, from: volume }, signal, async (staged) => void (path = staged));
+    return { path, release: () => discardStaged(trees, path, pools.onProblem) };
+  }
+
   async mark(pool: PoolSpec, volume: VolumeRef, order: DiskMark): Promise<MarkedDisk> {
     const trees = await this.parts.pools.trees(pool);
     invariant(trees.mark !== undefined, 'the pool tracks changes');

@@ -53,10 +53,11 @@ export interface BucketStorage {
   /** Call it while holding the lock. */
   remove(bucket: BucketRecord, commit: Commit): Promise<void>;
   changeKey(bucket: BucketRecord, change: KeyChange, commit: Commit): Promise<void>;
-  /** Passes the objects to `work`, in the order of their keys. */
+  /** Passes the objects to `work`, in the order of their keys. @param atInstant A gateway cannot do that, and ignores it. */
   read(
     bucket: BucketRecord,
     signal: AbortSignal,
     work: (objects: AsyncIterable<CarriedObject>, signal: AbortSignal) => Promise<void>,
+    atInstant?: boolean,
   ): Promise<void>;
 }

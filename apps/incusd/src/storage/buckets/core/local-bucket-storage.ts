@@ -95,8 +95,8 @@ export class LocalBucketStorage implements BucketStorage {
     await this.local.syncSetup();
   }
 
-  read(bucket: BucketRecord, signal: AbortSignal, work: Parameters<BucketStorage['read']>[2]): Promise<void> {
-    return this.local.read(bucket, signal, work);
+  read(bucket: BucketRecord, signal: AbortSignal, work: Parameters<BucketStorage['read']>[2], atInstant?: boolean): Promise<void> {
+    return this.local.read(bucket, signal, work, atInstant);
   }
 
   private async removeData(bucket: BucketName): Promise<void> {

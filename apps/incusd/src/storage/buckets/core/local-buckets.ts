@@ -5,7 +5,6 @@ import type { Undo } from '@incus/base/undo.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { BucketName, BucketRecord } from '@incus/db/repositories/storage/storage-buckets.repository.js';
-import { runOk } from '@incus/drivers/host/programs/process.js';
 import { sizeOf } from '@incus/drivers/storage/config/volume-config.js';
 import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
 import { mkdir } from '@incus/drivers/host/lanes/files.js';
@@ -22,7 +21,6 @@ import { OpenBuckets } from './open-buckets.js';
 import { withChecksum } from '../objects/object-staging.js';
 import { typeOf } from '../protocol/checksums.js';
 
-const SYNC_MS_MAX = 3600_000;
 const MIB = 1024 ** 2;
 
 /**
@@ -66,7 +64,6 @@ export class LocalBuckets {
           const expected = checksum !== undefined && typeOf(checksum) === 'FULL_OBJECT' ? { key, value: checksum.value } : undefined;
           await store.write(key, withChecksum(content, checksum?.algorithm, expected), { attributes, modifiedAt });
         }
-        await runOk(['sync', '--file-system', directory], { timeoutMs: SYNC_MS_MAX, signal });
       }),
     );
     undo.add('remove the volume of the bucket', () => this.remove(bucket));
@@ -107,8 +104,8 @@ export class LocalBuckets {
     });
   }
 
-  read(bucket: BucketRecord, signal: AbortSignal, work: Parameters<BucketStorage['read']>[2]): Promise<void> {
-    return this.open.read(bucket, signal, async (store, ending) => {
+  read(bucket: BucketRecord, signal: AbortSignal, work: Parameters<BucketStorage['read']>[2], atInstant = false): Promise<void> {
+    return this.open[atInstant ? 'readAtInstant' : 'read'](bucket, signal, async (store, ending) => {
       const objects = objectsOf(store, ending);
       try {
         await work(objects, ending);

@@ -1,5 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { BucketName, BucketRecord } from '@incus/db/repositories/storage/storage-buckets.repository.js';
+import { isFalse } from '@incus/api/values/go-text.js';
+import { Captures } from '../../core/captures.js';
+import { withDraft } from '../../core/usable-pool.js';
 import { PoolMounts } from '../../pools/pool-mounts.js';
 import { ObjectStore } from '../objects/object-store.js';
 import { bucketRef } from './bucket-names.js';
@@ -11,6 +14,8 @@ export interface BucketServer {
   syncSetup(): Promise<void>;
   /** Resolves when it no longer uses the bucket's volume. */
   release(id: string): Promise<void>;
+  /** The changes of the bucket's clients wait during `work`. */
+  whilePaused(id: string, work: () => Promise<void>): Promise<void>;
 }
 
 export const bucketId = ({ pool, project, name }: BucketName): string => `${pool}/${project}/${name}`;
@@ -28,6 +33,18 @@ export class OpenBuckets {
   read<T>(bucket: BucketRecord, signal: AbortSignal, work: (store: ObjectStore, signal: AbortSignal) => Promise<T>): Promise<T> {
     const open = (closing: AbortSignal): Promise<ObjectStore> => this.storeOf(bucket, closing);
     return this.uses.use({ id: bucketId(bucket), open }, 'daemon', signal, work);
+  }
+
+  /** As {@link read}, from a temporary snapshot or copy, so that all objects are of one instant. */
+  readAtInstant<T>(bucket: BucketRecord, signal: AbortSignal, work: (store: ObjectStore, signal: AbortSignal) => Promise<T>): Promise<T> {
+    return this.read(bucket, signal, async (live, ending) => {
+      const { server } = this;
+      const volume = { pool: this.mounts.usable(bucket.pool), ref: bucketRef(bucket) };
+      if (server === undefined || isFalse(volume.pool.spec.config['volume.backups.quiesce'])) return work(live, ending);
+      await using captures = new Captures('To read its objects one by one instead, set volume.backups.quiesce=false on the pool');
+      await withDraft(volume.pool, volume.ref, ending, () => server.whilePaused(bucketId(bucket), () => captures.take(volume, ending)));
+      return await work(await ObjectStore.open(captures.directoryOf(volume), ending, 'reader'), ending);
+    });
   }
 
   /** A store that only reads. Outside {@link read}, use it only while the bucket is closed. */

@@ -15,6 +15,8 @@ import { renderBucket } from '../core/bucket-render.js';
 import { BucketStorages } from '../core/bucket-storages.js';
 import { archiveEntries } from './bucket-archive.js';
 
+type Reader = (entries: () => AsyncIterable<Buffer>, signal: AbortSignal) => Promise<void>;
+
 /** The parts of backups that are specific to buckets. */
 @Injectable()
 export class BucketExportKind implements ExportKind<BucketRecord> {
@@ -65,15 +67,16 @@ export class BucketExportKind implements ExportKind<BucketRecord> {
 
   async pack({ id }: BucketRecord, order: PackOrder): Promise<void> {
     // tar adds only the end of the archive.
-    await this.read(id, order.signal, (entries, signal) => packTar(['--files-from=/dev/null'], { ...order, signal, before: entries }));
+    const pack: Reader = (entries, signal) => packTar(['--files-from=/dev/null'], { ...order, signal, before: entries });
+    await this.read(id, order.signal, pack, true);
   }
 
-  /** Passes the entries of the archive to `work`. Clients keep writing. Each object is packed as it was when it got the lock. */
-  read(id: number, signal: AbortSignal, work: (entries: () => AsyncIterable<Buffer>, signal: AbortSignal) => Promise<void>): Promise<void> {
+  /** Passes the entries of the archive to `work`. Clients keep writing. Without `atInstant`, each object is packed as it is then. */
+  read(id: number, signal: AbortSignal, work: Reader, atInstant = false): Promise<void> {
     const { bucket, keys } = this.store.readNow((view) => ({ bucket: getBucketById(view, id), keys: listBucketKeys(view, id) }));
     const { name, pool } = bucket;
     const config = { bucket: renderBucket(bucket, ''), bucket_keys: keys };
     const index = descriptionYaml({ name, backend: this.mounts.usable(pool).driver.definition.name, pool, type: 'bucket', config });
-    return this.storages.of(pool).read(bucket, signal, (objects, ending) => work(() => archiveEntries(index, objects), ending));
+    return this.storages.of(pool).read(bucket, signal, (objects, ending) => work(() => archiveEntries(index, objects), ending), atInstant);
   }
 }

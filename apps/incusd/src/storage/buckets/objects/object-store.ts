@@ -85,6 +85,11 @@ export class ObjectStore {
     return this.locks.run(name, work);
   }
 
+  /** No object changes until `work` ends. */
+  withoutChanges(work: () => Promise<unknown>): Promise<unknown> {
+    return this.locks.run(CHANGES, work);
+  }
+
   /**
    * Changes wait while the objects are counted. The count continues after an abort, so that a client that tries again gets its result.
    * @param starts False: only waits for a count that is running.

@@ -31,6 +31,8 @@ let certificate: string | undefined;
 
 function obey(order: Order): Promise<void> | void {
   if (order.do === 'close') return buckets.close(order.id);
+  if (order.do === 'pause') return buckets.pause(order.id, order.token);
+  if (order.do === 'resume') return buckets.resume(order.token);
   const { tls } = order.setup;
   buckets.replace(order.setup.buckets);
   if (tls.cert !== certificate)

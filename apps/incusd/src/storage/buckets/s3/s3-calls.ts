@@ -19,7 +19,12 @@ export interface S3Setup {
 }
 
 /** From the daemon. */
-export type Order = { readonly do: 'setup'; readonly setup: S3Setup } | { readonly do: 'close'; readonly id: string };
+export type Order =
+  | { readonly do: 'setup'; readonly setup: S3Setup }
+  | { readonly do: 'close'; readonly id: string }
+  /** The changes of a bucket wait from the answer until the `resume` with the same token. */
+  | { readonly do: 'pause'; readonly id: string; readonly token: string }
+  | { readonly do: 'resume'; readonly token: string };
 
 /** From the S3 process, which the daemon does not trust. */
 export const RequestSchema = z.discriminatedUnion('do', [

@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '@incus/base/fault.js';
@@ -94,6 +95,17 @@ export class S3Process implements BucketServer {
     } catch (error) {
       this.abandon(error);
       await this.ended;
+    }
+  }
+
+  async whilePaused(id: string, work: () => Promise<void>): Promise<void> {
+    const token = randomUUID();
+    try {
+      await this.calls.call({ do: 'pause', id, token });
+      await work();
+    } finally {
+      // It fails if the process has ended. A new one may have changed objects since.
+      await this.calls.call({ do: 'resume', token });
     }
   }
 

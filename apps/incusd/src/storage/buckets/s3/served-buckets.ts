@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { BucketUses, type Purpose } from '../core/bucket-uses.js';
 import { ObjectStore } from '../objects/object-store.js';
 import { S3Error } from '../protocol/s3-error.js';
@@ -18,6 +19,7 @@ export class ServedBuckets {
   private byAccessKey = new Map<string, Grant[]>();
   private readonly uses = new BucketUses();
   private readonly owning = new Map<string, Promise<unknown>>();
+  private readonly pauses = new Map<string, AbortController>();
 
   constructor(
     private readonly ask: (request: Request) => Promise<unknown>,
@@ -61,6 +63,25 @@ export class ServedBuckets {
       await this.owning.get(id);
       throw new S3Error('ServiceUnavailable', 'Files of the bucket had the wrong owner, which is corrected now. Try again');
     }
+  }
+
+  /** Resolves when no object of the bucket can change. That lasts until {@link resume}, or until the bucket is closed. */
+  pause(id: string, token: string): Promise<void> {
+    const resumed = new AbortController();
+    this.pauses.set(token, resumed);
+    return new Promise((resolve, reject) => {
+      const hold = (store: ObjectStore, ending: AbortSignal): Promise<unknown> =>
+        store.withoutChanges(async () => {
+          resolve();
+          if (!ending.aborted) await once(ending, 'abort');
+        });
+      this.uses.use({ id, open: (closing) => this.open(id, closing) }, 'daemon', resumed.signal, hold).catch(reject);
+    });
+  }
+
+  resume(token: string): void {
+    this.pauses.get(token)?.abort();
+    this.pauses.delete(token);
   }
 
   close(id: string): Promise<void> {
