@@ -82,6 +82,15 @@ test('a link that is already in a volume stops start, publish and restore', () =
     expect(daemon.incus(command.split(' ')).stderr).toContain('"metadata.yaml" is a symbolic link');
 });
 
+test('image export keeps a file with different content, and replaces one with the same image', () => {
+  const target = join(mkdtempSync(join(work, 'export-')), 'saved');
+  const fingerprint = daemon.ok(['config', 'get', 'c', 'volatile.base_image']).trim();
+  for (let round = 0; round < 2; round++) daemon.ok(['image', 'export', fingerprint, target], { client: 'ours' });
+  writeFileSync(`${target}.tar.gz`, 'mine');
+  expect(daemon.incus(['image', 'export', fingerprint, target], { client: 'ours' }).stderr).toContain('already exists');
+  expect(readFileSync(`${target}.tar.gz`, 'utf8')).toBe('mine');
+});
+
 test.each([
   ['the target of an alias', { target: '../chosen', filename: 'image.tar' }],
   ['a file name', { target: createHash('sha256').update('image').digest('hex'), filename: '../chosen' }],

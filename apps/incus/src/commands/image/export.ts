@@ -1,7 +1,8 @@
-import { mkdtempSync, renameSync, rmSync, statSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { createReadStream, existsSync, mkdtempSync, renameSync, rmSync, statSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { plainFileName } from '@incus/client/file-name.js';
 import type { DownloadedImage } from '@incus/client/image-transfer.js';
 import { downloadImage } from '@incus/client/image-transfer.js';
@@ -12,8 +13,11 @@ import { splitOnce } from '../../input/key-values.js';
 import { Progress } from '../../output/progress.js';
 import { printRaw } from '../../output/stdio.js';
 import { transferProgress } from '../../output/transfer-progress.js';
-import { isStandardOutput } from '../transfer/save-reply.js';
+import { overwriteFlag } from '../transfer/backup-file.js';
+import { isStandardOutput, requireFreeTarget } from '../transfer/save-reply.js';
 import { resolveAlias } from './reference.js';
+
+const ARCHIVE_EXTENSIONS = ['.tar', '.tar.gz', '.tar.xz', '.tar.zst', '.tar.bz2', '.squashfs'];
 
 const isDirectory = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false;
 
@@ -25,7 +29,7 @@ export const exportImage = command({
 
 By default, files are written to the working directory. The target "-" is standard output, for images that are a single file.`,
   arity: [1, 2],
-  flags: { vm: boolFlag('Query virtual machine images') },
+  flags: { vm: boolFlag('Query virtual machine images'), force: overwriteFlag },
   async run({ cli, args, flags }) {
     const { remote, name } = cli.config.parseRemote(args[0]!);
     const client = await cli.imageServer(remote);
@@ -34,16 +38,22 @@ By default, files are written to the working directory. The target "-" is standa
     if (isStandardOutput(target)) return toStandardOutput(client, fingerprint);
     // The server chose the target of the alias.
     const fileName = /^[0-9a-f]+$/.test(fingerprint) ? fingerprint : `image-${process.pid}`;
-    const file = args[1] !== undefined && !isDirectory(args[1]) ? args[1] : join(target, fileName);
+    const file = isDirectory(target) ? join(target, fileName) : target;
+    if (!flags.force) await refuseOtherImage(file, fingerprint);
     const progress = new Progress(cli.quiet, (state) => `Exporting the image: ${state}`);
+    const folder = mkdtempSync(join(dirname(file), '.incus-partial-'));
     try {
-      const image = await download(client, fingerprint, file, progress);
-      giveNames(image, file, target, args[1] !== undefined);
+      const partial = join(folder, 'image');
+      const image = await download(client, fingerprint, partial, progress);
+      const parts = namesOf(image, file, target).map((to, index) => ({ from: index === 0 ? partial : `${partial}.root`, to }));
+      for (const { from, to } of parts)
+        if (existsSync(to)) requireFreeTarget(to, flags.force || (await hashOf([to])) === (await hashOf([from])));
+      for (const { from, to } of parts) renameSync(from, to);
     } catch (error) {
-      rmSync(file, { force: true });
-      rmSync(`${file}.root`, { force: true });
       progress.done();
       throw error;
+    } finally {
+      rmSync(folder, { recursive: true, force: true });
     }
     progress.done('Image exported successfully!');
   },
@@ -82,12 +92,23 @@ async function download(client: IncusClient, fingerprint: string, file: string, 
 }
 
 /** In a directory files have the server's names; a file the user named gets at most the server's extension. */
-function giveNames(image: DownloadedImage, file: string, target: string, named: boolean): void {
-  const { metadata, rootfs } = image;
-  if (isDirectory(target)) {
-    if (metadata.name !== '') renameSync(file, join(target, plainFileName(metadata.name)));
-    if (rootfs !== undefined && rootfs.name !== '') renameSync(`${file}.root`, join(target, plainFileName(rootfs.name)));
-  } else if (rootfs === undefined && named && metadata.name !== '') {
-    renameSync(file, `${file}.${splitOnce(plainFileName(metadata.name), '.')[1]}`);
-  }
+function namesOf({ metadata, rootfs }: DownloadedImage, file: string, target: string): string[] {
+  const inTarget = (name: string, fallback: string): string =>
+    name !== '' && isDirectory(target) ? join(target, plainFileName(name)) : fallback;
+  if (rootfs !== undefined) return [inTarget(metadata.name, file), inTarget(rootfs.name, `${file}.root`)];
+  if (isDirectory(target) || metadata.name === '') return [inTarget(metadata.name, file)];
+  return [`${file}.${splitOnce(plainFileName(metadata.name), '.')[1]}`];
+}
+
+/** Before the download, for the names that it is likely to get. An earlier export of the same image has nothing to lose. */
+async function refuseOtherImage(file: string, fingerprint: string): Promise<void> {
+  const exports = [[file, `${file}.root`], ...ARCHIVE_EXTENSIONS.map((extension) => [file + extension])];
+  for (const parts of exports.filter((names) => names.every((name) => existsSync(name))))
+    requireFreeTarget(parts[0]!, (await hashOf(parts)).startsWith(fingerprint));
+}
+
+async function hashOf(files: readonly string[]): Promise<string> {
+  const hash = createHash('sha256');
+  for (const file of files) for await (const chunk of createReadStream(file)) hash.update(chunk as Buffer);
+  return hash.digest('hex');
 }

@@ -4,6 +4,7 @@ import { command } from '../../cli/command.js';
 import { boolFlag, textFlag } from '../../cli/flags.js';
 import { quoted } from '../../output/go-text.js';
 import { exportBackup, overwriteFlag } from '../transfer/backup-file.js';
+import { requireFreeTarget } from '../transfer/save-reply.js';
 
 export const exportInstance = command({
   name: 'export',
@@ -22,6 +23,8 @@ export const exportInstance = command({
   async run({ cli, args, flags }) {
     const { client, name } = await cli.resource(args[0]!);
     const file = args[1] ?? `${name}.backup`;
+    // The server chooses the compression, and with it the name. This is its default.
+    if (args[1] === undefined && flags.compression === '') requireFreeTarget(`${name}.tar.gz`, flags.force);
     await exportBackup({
       client,
       url: path`/1.0/instances/${name}/backups`,
