@@ -4,7 +4,8 @@ import { existsSync, lstatSync, readdirSync, rmSync } from 'node:fs';
 import { copyFile, mkdir, mkdtemp, rm, stat, statfs, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { VolumeSpec } from '@incus/drivers/storage/contract/specs.js';
-import { rsyncType, WITH_CHECKSUMS } from '@incus/drivers/storage/transport/volume-transfer.js';
+import { receiveByRsync } from '@incus/drivers/storage/transport/rsync.js';
+import { rsyncType, type TransferType, WITH_CHECKSUMS } from '@incus/drivers/storage/transport/volume-transfer.js';
 import { FILE_TICK_MS } from '@incus/drivers/storage/transport/doubted-files.js';
 import { channelPair } from '../fixtures/channel-pair.js';
 import { Bed, ignore, never, noteOf, refOf } from './bed.js';
@@ -255,11 +256,33 @@ async function travels(bed: Bed): Promise<void> {
         await other.driver.volumes.finishRestore(other.pool, target);
         assert.equal(await other.read(target), 'newer');
       }
+      await refusesHiddenChange(bed, type);
     }
     await exports(bed, other);
   } finally {
     await other.remove();
   }
+}
+
+/** A stock target would skip a file that differs from that of the snapshot only in its content. */
+async function refusesHiddenChange(bed: Bed, type: TransferType): Promise<void> {
+  const volume = await bed.custom('default_h');
+  const write = async (text: string): Promise<void> => {
+    await bed.write(volume, text);
+    await utimes(bed.pathOf(volume, noteOf(volume)), 1000, 1000);
+  };
+  await write('old');
+  await bed.snapshot(volume, 's');
+  await write('new');
+  const [here, there] = channelPair();
+  const features = type.features.filter((one) => one !== WITH_CHECKSUMS);
+  const order = { type: { ...type, features }, snapshots: ['s'], refresh: false, signal: never, onProgress: ignore };
+  const folder = await mkdtemp(join(bed.place.folder, 'stock-'));
+  await Promise.all([
+    assert.rejects(bed.driver.transfers.send(bed.pool, volume, { ...order, channel: here, allowInconsistent: false }), /kept its size/),
+    receiveByRsync(bed.place.sidecar, folder, there, { features, signal: never, onProgress: ignore }),
+  ]);
+  await rm(folder, { recursive: true });
 }
 
 /** The driver's own format for backups, where it has one. */

@@ -15,12 +15,10 @@ export interface SnapshotDifference<S extends Snapshot = Snapshot> {
   readonly missing: readonly S[];
   /** The target's snapshots that the source lacks. */
   readonly extra: readonly StoredSnapshot[];
-  /** Both have a snapshot in common. */
-  readonly sharesSnapshot: boolean;
 }
 
 /** For a refresh that leaves the snapshots alone. */
-export const NO_DIFFERENCE: SnapshotDifference<never> = { missing: [], extra: [], sharesSnapshot: false };
+export const NO_DIFFERENCE: SnapshotDifference<never> = { missing: [], extra: [] };
 
 /** Stock servers and older releases send the times of instance snapshots in whole seconds. */
 const isSameTime = (a: number, b: number): boolean => a === b || a === b - (b % 1000) || b === a - (a % 1000);
@@ -43,6 +41,5 @@ export function compareSnapshots<S extends Snapshot>(
   return {
     missing: source.filter((snapshot) => !isShared(snapshot) && isWanted(snapshot)),
     extra: target.filter((snapshot) => !isShared(snapshot)),
-    sharesSnapshot: target.some(isShared),
   };
 }

@@ -157,8 +157,6 @@ export class VolumeSinkService {
     await this.changes.run([
       { records: [{ kind: 'volume-creation', volume: target }], apply, rows: move?.rows(config, snapshots) ?? rows },
       countedSizeStep(this.store, pool, { ...target, config }),
-      // The source of a move is deleted next.
-      { apply: async () => pool.driver.volumes.flush?.(pool.spec, refOf(target)) },
       // A source that has failed or restarted keeps its volume, and may have written to it since.
       ...(move === undefined ? [] : [{ rows: async () => peer.requireOpen() }]),
     ]);
@@ -200,7 +198,6 @@ export class VolumeSinkService {
       undo.add('put the former content back', () => pool.driver.volumes.undoRestore(pool.spec, ref));
       await pool.driver.transfers.receive(pool.spec, specOf(volume), {
         ...order,
-        sharesSnapshot: compared.sharesSnapshot,
         diskBytesMax: largestDisk(offer),
         onProgress: progressOn(operation, target.name),
       });

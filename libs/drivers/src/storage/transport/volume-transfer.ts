@@ -41,6 +41,8 @@ export interface SendOrder extends TransferOrder {
   readonly volumeOnly?: boolean;
   /** Files may change and vanish during the transfer. */
   readonly allowInconsistent: boolean;
+  /** The directory of a capture, which is sent in place of the volume. Only for a pool that has `captureByCopy`. */
+  readonly captured?: string | undefined;
   /** Of the volume's own disk only the size is sent: its instance runs, and sends the content itself. */
   readonly isDiskLater?: boolean;
   /** The volume is sent twice, because its instance runs. `sinceMs` is a time before the first pass. */
@@ -53,8 +55,6 @@ export interface ReceiveOrder extends TransferOrder {
    * brings it back, as with snapshots that are restored.
    */
   readonly refresh: boolean;
-  /** In a refresh: both sides have a snapshot in common, so the volume was copied from this source. */
-  readonly sharesSnapshot?: boolean;
   /** The maximum size of the disk and of each snapshot. Undefined: unknown. */
   readonly diskBytesMax?: number | undefined;
   /** The volume comes twice: its instance ran the first time. Only with rsync. */
@@ -77,11 +77,8 @@ export function comparesChecksums({ refresh, snapshots, type }: SendOrder | Rece
   return hasEarlierFiles && pass <= snapshots.length && type.features.includes(WITH_CHECKSUMS);
 }
 
-/**
- * How the receiver finds the files that differ. A sender without checksums can only be asked for the delta of every file. That writes them
- * all again, so it is done once, and only for a volume that may have a different origin.
- */
+/** How the receiver finds the files that differ. A sender without checksums is asked for the delta of every file, which writes them all again. */
 export function comparisonIn(order: ReceiveOrder, pass: number): { readonly byChecksum: boolean; readonly ignoresTimes: boolean } {
-  const byChecksum = comparesChecksums(order, pass);
-  return { byChecksum, ignoresTimes: !byChecksum && pass === 0 && order.refresh && order.sharesSnapshot !== true };
+  const ignoresTimes = (order.refresh || pass > 0) && !order.type.features.includes(WITH_CHECKSUMS);
+  return { byChecksum: comparesChecksums(order, pass), ignoresTimes };
 }

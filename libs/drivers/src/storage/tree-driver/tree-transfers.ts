@@ -19,6 +19,7 @@ import {
 } from '../layout/volume-layout.js';
 import { cloneBriefly } from '../trees/trees.js';
 import { receiveDisk, sendDisk } from '../transport/disk-transfer.js';
+import { refuseHiddenChanges } from '../transport/hidden-changes.js';
 import { receiveByRsync, sendByRsync } from '../transport/rsync.js';
 import {
   comparesChecksums,
@@ -79,20 +80,27 @@ export class TreeTransfers implements Transfers {
     await requireNoChildren({ driver: { volumes: this.volumes }, spec: pool }, from);
     if (!('snapshot' in from)) await this.volumes.activate(pool, from);
     const trees = await this.parts.pools.treesWith(pool, from);
-    for (const [pass, snapshot] of order.snapshots.entries()) {
-      const path = snapshotPath(pool, { ...from, snapshot });
+    const snapshots = order.snapshots.map((snapshot) => snapshotPath(pool, { ...from, snapshot }));
+    const sendPass = async (path: string, pass: number): Promise<void> => {
+      const earlier = snapshots[pass - 1];
+      if (earlier !== undefined && order.type.method === 'rsync' && !order.type.features.includes(WITH_CHECKSUMS))
+        await refuseHiddenChanges(this.parts.sidecar, earlier, path, order.signal);
+      await this.sendTree(path, from, pool, pass < snapshots.length ? { ...order, isDiskLater: false } : order, pass);
+    };
+    for (const [pass, path] of snapshots.entries()) {
       await trees.reach(path);
-      await this.sendTree(path, from, pool, { ...order, isDiskLater: false }, pass);
+      await sendPass(path, pass);
     }
+    if (order.captured !== undefined) return sendPass(order.captured, snapshots.length);
     const path = sourcePath({ pool, from });
     await trees.reach(path);
     // After a flush, the next write through a memory mapping changes the times of its file again.
     if (order.ofTwo?.isLast === false) await syncFileSystem(path);
-    if ('snapshot' in from || !trees.clonesAtOnce) return this.sendTree(path, from, pool, order, order.snapshots.length);
+    if ('snapshot' in from || !trees.clonesAtOnce) return sendPass(path, snapshots.length);
     const still = this.parts.pools.stagingPath(pool, 'send');
     try {
       await cloneBriefly(trees, path, still, order.signal);
-      await this.sendTree(still, from, pool, order, order.snapshots.length);
+      await sendPass(still, snapshots.length);
     } finally {
       await discardStaged(trees, still, this.parts.pools.onProblem);
     }

@@ -51,7 +51,6 @@ export interface ArrivingSnapshot {
 interface SnapshotPlan {
   /** The names of the snapshots to transfer. */
   readonly missing: readonly string[];
-  readonly sharesSnapshot: boolean;
   readonly steps: readonly Step[];
 }
 
@@ -94,14 +93,13 @@ export class InstanceRefresh {
     source: readonly Pick<NewInstanceSnapshot, 'name' | 'createdAt'>[] | undefined,
     excludeOlder: boolean,
   ): Promise<SnapshotPlan> {
-    if (source === undefined) return { missing: [], sharesSnapshot: false, steps: [] };
+    if (source === undefined) return { missing: [], steps: [] };
     const own = this.store.readNow((view) => listInstanceSnapshots(view, instance.id));
     const difference = compareSnapshots(source, own, { excludeOlder });
     const missing = difference.missing.map(({ name }) => name);
     this.store.readNow((view) => requireSnapshotsAllowed(view, instance.project, missing.length));
     return {
       missing,
-      sharesSnapshot: difference.sharesSnapshot,
       steps: await this.shared.planRefresh(caller, this.kind, instance, difference),
     };
   }

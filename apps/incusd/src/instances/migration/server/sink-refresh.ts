@@ -75,8 +75,6 @@ export class SinkRefresh {
     const agreed = await this.transfer.agree(peer, offer, volume, { snapshots, refresh: true, withSnapshots });
     const arriving = snapshots.map((row): ArrivingSnapshot => ({ row, volume: this.transfer.describe(volume, agreed, row.name) }));
     const how = { ownerUid: this.idMaps.rootUid(instance.type, instance.expandedConfig), operation, signal };
-    await this.refresh.replace(caller, plan, planned, arriving, () =>
-      this.transfer.receive(peer, volume, { ...agreed, sharesSnapshot: planned.sharesSnapshot }, how),
-    );
+    await this.refresh.replace(caller, plan, planned, arriving, () => this.transfer.receive(peer, volume, agreed, how));
   }
 }

@@ -26,7 +26,6 @@ type Snapshots = readonly Omit<NewInstanceSnapshot, 'instanceId'>[];
 export interface Agreement extends AgreedTransfer {
   readonly snapshots: Snapshots;
   readonly refresh: boolean;
-  readonly sharesSnapshot?: boolean;
   /** The source runs, so rsync makes a second pass. */
   readonly twice: boolean;
 }
@@ -84,10 +83,10 @@ export class SinkTransfer {
   receive(
     peer: MigrationLink,
     volume: InstanceVolume,
-    { type, snapshots, refresh, sharesSnapshot = false, twice }: Agreement,
+    { type, snapshots, refresh, twice }: Agreement,
     { ownerUid, operation, signal }: { readonly ownerUid: number; readonly operation: Operation; readonly signal: AbortSignal },
   ): Promise<void> {
-    const order = { channel: peer.fs, type, snapshots: snapshots.map(({ name }) => name), refresh, sharesSnapshot, twice, signal };
+    const order = { channel: peer.fs, type, snapshots: snapshots.map(({ name }) => name), refresh, twice, signal };
     return this.transfers.receive(volume, { ...order, onProgress: progressOn(operation, volume.name) }, ownerUid);
   }
 
