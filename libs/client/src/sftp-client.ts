@@ -107,9 +107,10 @@ export class SftpClient {
     return SftpClient.at(client, path`/1.0/storage-pools/${pool}/volumes/custom/${volume}`);
   }
 
-  /** Files of whatever has an address in the API, and `/sftp` below it. */
-  static async at(client: IncusClient, url: string): Promise<SftpClient> {
-    const { socket, head } = await client.upgrade(`${url}/sftp`, 'sftp');
+  /** Files of whatever has an address in the API, and `/sftp` below it. @param paths The server refuses one that is on a disk of a stopped container. */
+  static async at(client: IncusClient, url: string, paths: readonly string[] = []): Promise<SftpClient> {
+    const query = new URLSearchParams(paths.map((one): [string, string] => ['x-path', one]));
+    const { socket, head } = await client.upgrade(`${url}/sftp${query.size > 0 ? `?${query}` : ''}`, 'sftp');
     const sftp = new SftpClient(socket, CHUNK_BYTES, INCUS_WRITE_BYTES);
     await sftp.start(head);
     return sftp;

@@ -43,6 +43,7 @@ const QUERY = {
   'x-departs': [flag, 'Between members: the target of this migration takes the volume, and the source then removes its files.'],
   'x-allow-root': [flag, 'Also make a change that lets the holder of a role become root of the servers.'],
   'x-force': [flag, 'Kills the instance first, if it runs.'],
+  'x-path': [text, 'A path that the client will use. It is refused if it is on a disk of a stopped container. May be repeated.'],
   'x-successor': [text, 'A member that gets its cluster groups, and its place in `replication.members`.'],
   'x-once': [flag, 'Only one member of a cluster serves the series of projects.'],
   'x-count-snapshots': [flag, 'With `recursion=2`: `x_snapshot_count` instead of `snapshots` and `backups`.'],

@@ -1,7 +1,8 @@
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { extname, join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import type { Cli } from '../../cli/cli.js';
 import { command } from '../../cli/command.js';
 import { stdinIsTerminal } from '../../input/key-values.js';
@@ -25,12 +26,10 @@ export const edit = command({
 
 /** In the user's editor, or from what stands on standard input. */
 export async function editRemoteFile(cli: Cli, file: FilePlace): Promise<void> {
-  const push = (source: string): Promise<void> =>
-    pushFiles(cli, [source], file, { recursive: false, 'create-dirs': false, uid: -1, gid: -1, mode: '', keepOwnership: true });
   if (!stdinIsTerminal()) {
     await once(process.stdin, 'readable');
     if (process.stdin.readableLength === 0) throw new Error('The input is empty. Nothing was changed. To empty the file, use "file push"');
-    return push('-');
+    return save(cli, file, '-');
   }
   const dir = mkdtempSync(join(tmpdir(), 'incus_file_edit_'));
   const local = join(dir, `edit${extname(file.path)}`);
@@ -39,10 +38,19 @@ export async function editRemoteFile(cli: Cli, file: FilePlace): Promise<void> {
     await lookAt(client, file.url);
     await pullFiles(cli, [{ text: file.path, place: file }], local, { 'create-dirs': false, recursive: false });
     editFile(local);
-    // SFTP has no preconditions.
+    // Files have no preconditions.
     await lookAt(client, file.url);
-    await push(local);
+    await save(cli, file, local);
   } finally {
     rmSync(dir, { recursive: true, force: true });
   }
+}
+
+/** Replaces the file whole where the server can, so that a full disk leaves its former content. */
+async function save(cli: Cli, file: FilePlace, source: string): Promise<void> {
+  const client = await cli.server(file.remote);
+  if (!(await client.hasExtension('x_file_replace')))
+    return pushFiles(cli, [source], file, { recursive: false, 'create-dirs': false, uid: -1, gid: -1, mode: '', keepOwnership: true });
+  const content = source === '-' ? await buffer(process.stdin) : readFileSync(source);
+  await client.post(`${file.url}/files`, content, { query: { path: file.path }, headers: { 'x-incus-write': 'x-replace' } });
 }

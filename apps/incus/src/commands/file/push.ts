@@ -60,12 +60,16 @@ export interface PushOptions extends CpFlags {
   readonly keepOwnership: boolean;
 }
 
+/** The server checks where these will land. Their paths must fit into a URL. */
+const CHECKED_SOURCES_MAX = 20;
+
 export async function pushFiles(cli: Cli, given: readonly string[], target: FilePlace, options: PushOptions): Promise<void> {
   const path = normalized(target.path);
   const rules = cpRules(options);
   const files = new RemoteFiles(cli);
   try {
-    const sftp = await files.connect(target);
+    const entries = given.slice(0, CHECKED_SOURCES_MAX).map((source) => posix.join(path, posix.basename(source)));
+    const sftp = await files.connect(target, ...entries);
     const sources = given.map((source) => localPath(source));
     const mode = parseMode(options.mode);
     if (rules !== undefined && !given.includes('-')) {

@@ -33,32 +33,24 @@ export interface FilePlace {
   readonly path: string;
 }
 
-/** SFTP connections of one command, one for each thing that has files. */
+/** The SFTP connection of a command that works through its places one by one. */
 export class RemoteFiles {
-  private readonly open = new Map<string, Promise<SftpClient>>();
+  private open: SftpClient | undefined;
 
   constructor(private readonly cli: Cli) {}
 
-  async connect({ remote, url, extension }: FilePlace): Promise<SftpClient> {
-    const key = `${remote}:${url}`;
-    let connection = this.open.get(key);
-    if (connection === undefined) {
-      connection = this.cli.server(remote).then(async (client) => {
-        if (extension !== undefined) await client.requireExtension(extension);
-        return Sftp.at(client, url);
-      });
-      this.open.set(key, connection);
-    }
-    return connection;
+  /** Closes the former connection. The server checks the path of each new one. @param others Further paths for that check. */
+  async connect({ remote, url, extension, path: inside }: FilePlace, ...others: readonly string[]): Promise<SftpClient> {
+    await this.close();
+    const client = await this.cli.server(remote);
+    if (extension !== undefined) await client.requireExtension(extension);
+    this.open = await Sftp.at(client, url, [inside, ...others]);
+    return this.open;
   }
 
   async close(): Promise<void> {
-    for (const connection of this.open.values()) {
-      await connection.then(
-        (sftp) => sftp.close(),
-        () => undefined, // never opened, which has been reported
-      );
-    }
+    this.open?.close();
+    this.open = undefined;
   }
 }
 

@@ -16,6 +16,8 @@ export interface FileTree {
   readonly isReadOnly?: boolean;
   /** An instance that ends at this moment takes its file server along: its files are there all the same, from another one. */
   readonly mayLoseServer?: boolean;
+  /** @throws Fault if the tree does not have the files that its guest sees at this path */
+  requireServed?(path: string): void;
   /** Says in the event stream what was done to a path. */
   announce(deed: FileDeed, path: string): void;
 }

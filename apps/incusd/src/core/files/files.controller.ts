@@ -1,3 +1,4 @@
+import { posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { Delete, Get, Head, Post } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
@@ -32,7 +33,7 @@ export abstract class FilesController {
     const path = pathOf(query);
     let size = 0;
     let range: Range = { kind: 'all' };
-    const found = await (await this.files(caller, names)).read(path, (sizeBytes, facts) => {
+    const found = await (await this.files(caller, names, path)).read(path, (sizeBytes, facts) => {
       size = sizeBytes;
       range = rangeOf(request.raw, sizeBytes, modifiedText(facts));
       return range.kind === 'part' ? range : { first: 0, last: range.kind === 'impossible' ? -1 : sizeBytes - 1 };
@@ -45,7 +46,9 @@ export abstract class FilesController {
 
   @Head()
   async head(@CallerOf caller: Caller, @PathNames names: Names, @QueryOf query: URLSearchParams): Promise<Reply> {
-    const facts = await (await this.files(caller, names)).facts(pathOf(query));
+    const path = pathOf(query);
+    // A mount point itself is an entry of its directory.
+    const facts = await (await this.files(caller, names, posix.dirname(path))).facts(path);
     const type = facts.type === 'file' ? 'application/octet-stream' : 'application/json';
     const length = facts.type === 'file' ? { 'content-length': String(facts.sizeBytes) } : {};
     // Fastify would count the bytes of the body that is not sent.
@@ -61,7 +64,7 @@ export abstract class FilesController {
     @QueryOf query: URLSearchParams,
   ): Promise<Reply> {
     const path = pathOf(query);
-    const files = await this.files(caller, names);
+    const files = await this.files(caller, names, path);
     const body = (request.body ?? []) as AsyncIterable<Buffer>;
     const type = headerOf(request, 'x-incus-type') ?? 'file';
     const owner = { uid: numberHeader(request, 'x-incus-uid'), gid: numberHeader(request, 'x-incus-gid'), mode: modeHeader(request) };
@@ -82,14 +85,16 @@ export abstract class FilesController {
     @PathNames names: Names,
     @QueryOf query: URLSearchParams,
   ): Promise<Reply> {
-    const files = await this.files(caller, names);
+    const files = await this.files(caller, names, pathOf(query));
     if (isTrue(headerOf(request, 'x-incus-force'))) await files.removeTree(pathOf(query), caller.signal);
     else await files.remove(pathOf(query));
     return sync();
   }
 
-  private async files(caller: Caller, names: Names): Promise<TreeFiles> {
-    return new TreeFiles(await this.trees.find(caller, names));
+  private async files(caller: Caller, names: Names, path: string): Promise<TreeFiles> {
+    const tree = await this.trees.find(caller, names);
+    tree.requireServed?.(path);
+    return new TreeFiles(tree);
   }
 }
 

@@ -8,6 +8,7 @@ import { eventOf } from '../core/instance-events.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
+import { refuseCoveredPath } from './covered-paths.js';
 import { refuseKeptReady } from '../core/kept-ready.js';
 
 /** File access in running and stopped instances. Only the driver's confined server opens paths in a guest. */
@@ -37,6 +38,9 @@ export class InstanceFiles implements FileTrees {
       connect: () => driver.openFiles(this.specs.known(instance), this.runtime.handle(instance.id)),
       connectFor: openFor && ((input) => openFor(this.specs.known(instance), this.runtime.handle(instance.id), input)),
       mayLoseServer: isRunning,
+      requireServed: (path) => {
+        if (!isRunning && instance.type === 'container') refuseCoveredPath(instance, path);
+      },
       ...(isRunning ? { kept: this.kept.of(instance.id) } : {}),
       // As in Incus 6.0, file events have no requestor.
       announce: (deed, path) => this.events.lifecycle(eventOf(undefined, `instance-file-${deed}`, instance, { path })),

@@ -16,6 +16,9 @@ interface At {
   readonly path: string;
 }
 
+/** A write that fails leaves the former content. */
+const WHOLE = { 'x-incus-write': 'x-replace' };
+
 const commandOf = ({ instance, path }: At, ...words: readonly string[]): string =>
   incus('file', words, `${instance.name}${path}`, projectFlag(instance.project));
 
@@ -23,8 +26,7 @@ export function UploadFile({ instance, path, existing }: At & { readonly existin
   const [file, setFile] = useState<File>();
   const target = { instance, path: joined(path, file?.name ?? '') };
   const replaces = file !== undefined && existing.includes(file.name);
-  // Not during the upgrade of a cluster from a release without it.
-  const headers = { 'x-incus-mode': '0644', 'x-incus-write': 'x-replace' };
+  const headers = { 'x-incus-mode': '0644', ...WHOLE };
   const send = async (): Promise<void> => {
     if (file === undefined) return;
     void startTask({
@@ -77,7 +79,7 @@ export function EditFile({ instance, path, text: first }: At & { readonly text: 
     const { content } = await openPath(instance, path);
     if (content === undefined || editableText(content) !== original)
       throw new Error('The file was changed while you edited it, so nothing was saved. Copy your text, and open the file again');
-    await request('POST', fileUrl(instance, path), new Blob([text]));
+    await request('POST', fileUrl(instance, path), new Blob([text]), { headers: WHOLE });
   };
   return (
     <FormDialog
