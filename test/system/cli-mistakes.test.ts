@@ -191,6 +191,12 @@ describe('edit', () => {
     expect(await incus('storage volume edit pool container/web/s', text)).toMatchObject({ status: 0, stderr: '' });
   });
 
+  test('refuses a changed key of a snapshot', async () => {
+    const shown = parse(await ok('config show web/s')) as Fields;
+    const edited = await incus('config edit web/s', stringify({ ...shown, config: { 'user.note': 'new' } }));
+    expect(edited).toMatchObject({ status: 1, stderr: expect.stringContaining('"config" is read-only') });
+  });
+
   test('copies a different object, also twice', async () => {
     await ok('profile set a user.copied=yes');
     const text = await ok('profile show a');

@@ -71,7 +71,7 @@ export function checkEdited(comparison: Comparison): void {
   if (field !== undefined) throw refusal(field);
 }
 
-/** For a file, which may be old, or show a different object that is to be copied. It never refuses, as in Incus. */
+/** For a file, which may be old, or show a different object that is to be copied. It refuses only what must be an edit of this one. */
 export function checkPiped(comparison: Comparison): void {
   const { written, stored, readOnly } = comparison;
   // Templates leave texts empty.
@@ -79,7 +79,10 @@ export function checkPiped(comparison: Comparison): void {
   const dropped = changedIn(comparison).filter((field) => readOnly.includes(field) && !isBlank(field));
   // The other fields of a different object differ as a matter of course.
   const name = dropped.find((field) => field === 'project') ?? dropped.find((field) => NAMES.includes(field));
-  for (const field of name === undefined ? dropped : [name]) if (!STATE.test(field) || TEMPTING.test(field)) warn(field);
+  if (name !== undefined) return warn(name);
+  const edited = dropped.find((field) => !STATE.test(field));
+  if (edited !== undefined) throw refusal(edited);
+  for (const field of dropped) if (TEMPTING.test(field)) warn(field);
 }
 
 const warn = (field: string): void => printWarning(`The field ${quoted(field)} is read-only, and keeps its value`);

@@ -41,8 +41,10 @@ export class ServerConfigUpdate {
   /**
    * Changes the configuration. What has an effect on the host takes effect before it is stored, so that a value that
    * does not work is refused and nothing has changed.
+   * @param check May refuse (ETag). It runs first, and again in the transaction.
    */
-  async update(caller: Caller, changes: ConfigMap, mode: 'replace' | 'patch'): Promise<void> {
+  async update(caller: Caller, changes: ConfigMap, mode: 'replace' | 'patch', check: (current: ConfigMap) => void): Promise<void> {
+    check(this.stored.config());
     if (mode === 'patch' && Object.keys(changes).length === 0) return;
     const before = this.stored.config();
     if (mode === 'replace') refuseOmittedLocks(changes, before);
@@ -63,6 +65,7 @@ export class ServerConfigUpdate {
     const hostAddresses = this.addresses.hostAddresses();
     checkServerRoutes(before, after, hostAddresses);
     const requireClaims = (view: View): void => {
+      check(this.stored.configIn(view));
       requireFreeIngressPorts(view, before, after, hostAddresses);
       requireServerRoutesAllowed(view, before, after);
     };

@@ -3,7 +3,7 @@ import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { ServerConfigValues, splitServerConfig } from '@incus/api/server/server-config.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import { isSecretServerKey } from '@incus/api/server/server-config-keys.js';
-import { serverConfigNow, writeServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
+import { readServerConfig, serverConfigNow, writeServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import type { Caller } from '../core/access/caller.js';
 import { SERVER } from '../core/access/entitlements.js';
@@ -38,11 +38,13 @@ export class ServerConfigService {
   /** The stored configuration: what belongs to this member and what belongs to the cluster, as one map. */
   config(): ConfigMap {
     const [cluster, local] = [serverConfigNow(this.store), this.local.config()];
-    if (this.merged?.cluster !== cluster || this.merged.local !== local) {
-      const entries = Object.entries({ ...cluster, ...local }).sort(([a], [b]) => (a < b ? -1 : 1));
-      this.merged = { cluster, local, all: Object.fromEntries(entries) };
-    }
+    if (this.merged?.cluster !== cluster || this.merged.local !== local) this.merged = { cluster, local, all: inKeyOrder(cluster, local) };
     return this.merged.all;
+  }
+
+  /** As {@link config}, in a transaction. */
+  configIn(view: View): ConfigMap {
+    return inKeyOrder(readServerConfig(view), this.local.config());
   }
 
   /** What the configuration holds is not for those who may touch some projects only, and its secrets are for administrators. */
@@ -71,3 +73,6 @@ export class ServerConfigService {
     this.local.updateConfig(local);
   }
 }
+
+const inKeyOrder = (cluster: ConfigMap, local: ConfigMap): ConfigMap =>
+  Object.fromEntries(Object.entries({ ...cluster, ...local }).sort(([a], [b]) => (a < b ? -1 : 1)));

@@ -5,6 +5,8 @@ import { notFound } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
 import type { ServerPut } from '@incus/api/server/server.js';
 import { ServerPutPatchSchema, ServerPutSchema } from '@incus/api/server/server.schema.js';
+import { Locks } from '@incus/base/locks.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { type Caller, isTrusted } from '../core/access/caller.js';
 import { Settings } from '../core/config/settings.js';
 import { checkIfMatch, redirect, type Reply, sync } from '../core/http/reply.js';
@@ -17,6 +19,8 @@ import { ServerConfigUpdate } from './server-config-update.service.js';
 
 @Controller()
 export class ServerController {
+  private readonly conditional = new Locks();
+
   constructor(
     @Inject(ServerService) private readonly server: ServerService,
     @Inject(ServerConfigService) private readonly stored: ServerConfigService,
@@ -51,8 +55,7 @@ export class ServerController {
 
   @Put('1.0')
   async put(@CallerOf caller: Caller, @HttpRequest request: FastifyRequest, @Json(ServerPutSchema) put: ServerPut): Promise<Reply> {
-    checkIfMatch(request, this.stored.config());
-    await this.updates.update(caller, put.config, 'replace');
+    await this.update(caller, request, put.config, 'replace');
     return sync();
   }
 
@@ -62,8 +65,13 @@ export class ServerController {
     @HttpRequest request: FastifyRequest,
     @Json(ServerPutPatchSchema) patch: Partial<ServerPut>,
   ): Promise<Reply> {
-    checkIfMatch(request, this.stored.config());
-    await this.updates.update(caller, patch.config ?? {}, 'patch');
+    await this.update(caller, request, patch.config ?? {}, 'patch');
     return sync();
+  }
+
+  private update(caller: Caller, request: FastifyRequest, changes: ConfigMap, mode: 'replace' | 'patch'): Promise<void> {
+    const update = (): Promise<void> => this.updates.update(caller, changes, mode, (current) => checkIfMatch(request, current));
+    // The keys of this member are stored after the transaction, which therefore cannot decide between two requests.
+    return request.headers['if-match'] ? this.conditional.run('config', update) : update();
   }
 }

@@ -39,24 +39,31 @@ export const storagePoolEtag = (pool: Pick<StoragePool, 'name' | 'driver' | 'des
   sorted(pool.config),
 ];
 
-export const storageVolumeEtag = (volume: Pick<StorageVolume, 'name' | 'type' | 'config'>): unknown => [
+export const storageVolumeEtag = (volume: Pick<StorageVolume, 'name' | 'type' | 'config' | 'description'>): unknown => [
   volume.name,
   volume.type,
   sorted(volume.config),
+  ...beyondIncus(volume.description),
 ];
 
-export const imageEtag = (image: Pick<Image, 'public' | 'auto_update' | 'properties'>): unknown => [
+/** Unlike in Incus, it covers the expiry and the profiles. */
+export const imageEtag = (image: Pick<Image, 'public' | 'auto_update' | 'properties' | 'expires_at' | 'profiles'>): unknown => [
   image.public,
   image.auto_update,
   sorted(image.properties),
+  image.expires_at,
+  image.profiles,
 ];
 
 /** @param expiresAt RFC 3339. */
 export const snapshotEtag = (expiresAt: string): unknown => [expiresAt];
 
+/** Incus leaves some writable fields out of its ETags, so that two edits of them overwrite each other. An empty one changes no ETag. */
+const beyondIncus = (field: string | undefined): unknown[] => (field ? [{ field }] : []);
+
 /** @param profiles In the order they apply; who uses them does not count. */
 export function instanceEtag(
-  instance: Pick<InstancePut, 'architecture' | 'config' | 'devices' | 'ephemeral'>,
+  instance: Pick<InstancePut, 'architecture' | 'config' | 'devices' | 'ephemeral'> & { readonly description?: string },
   profiles: readonly Omit<Profile, 'used_by'>[],
 ): unknown {
   return [
@@ -72,5 +79,6 @@ export function instanceEtag(
     })),
     inStartOrder(instance.devices).map((device) => ({ Name: device.name, Config: sorted(device.config) })),
     ...Object.entries(sorted(instance.config)).map(([key, value]) => `${key}=${value}`),
+    ...beyondIncus(instance.description),
   ];
 }

@@ -134,7 +134,7 @@ const remove = command({
   },
 });
 
-/** The API keeps a member in its only group, as Incus does. */
+/** A stock server keeps a member in its only group, and reports success. */
 async function refuseLastGroup(client: IncusClient, name: string, { members }: Partial<ClusterGroupPut>): Promise<void> {
   const { value: groups } = await client.get<ClusterGroup[]>('/1.0/cluster/groups', { query: { recursion: 1 } });
   const grouped = groups.flatMap((one) => (one.name === name ? members : one.members) ?? []);

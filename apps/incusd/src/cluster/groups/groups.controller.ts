@@ -7,6 +7,7 @@ import {
   ClusterGroupPutSchema,
   ClusterGroupsPostSchema,
 } from '@incus/api/cluster/cluster.schema.js';
+import { fieldOf } from '../../core/http/fixed-fields.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
 import { listReply } from '../../core/http/list.js';
 import { mergePatch } from '../../core/http/patch.js';
@@ -46,10 +47,11 @@ export class GroupsController {
     @PathName('name') name: string,
     @Json(ClusterGroupPutSchema) put: ClusterGroupPut,
   ): Promise<Reply> {
-    await this.groups.update(caller, name, (current) => {
+    const change = (current: ClusterGroup): ClusterGroupPut => {
       checkIfMatch(request, putOf(current));
       return put;
-    });
+    };
+    await this.groups.update(caller, name, change, fieldOf(request.body, 'members') !== undefined);
     return sync();
   }
 

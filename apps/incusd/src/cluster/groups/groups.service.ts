@@ -62,14 +62,22 @@ export class GroupsService {
     });
   }
 
-  /** As in Incus, members that are in no other group stay. @param change Computes the new content, and may refuse (ETag). */
-  async update(caller: Caller, name: string, change: (current: ClusterGroup) => ClusterGroupPut): Promise<void> {
+  /**
+   * @param change Computes the new content, and may refuse (ETag).
+   * @param listsMembers False: the request has no list. As in Incus, the members that are in no other group then stay.
+   */
+  async update(caller: Caller, name: string, change: (current: ClusterGroup) => ClusterGroupPut, listsMembers = true): Promise<void> {
     this.members.requireClustered('This server');
     const planned = (view: View) => {
       const group = getClusterGroup(view, name);
       const put = change(render(view, caller, group));
       const bound = boundTo(view, group).filter((member) => !put.members.includes(member));
-      return { group, put, bound, config: put.config ?? group.config, members: [...put.members, ...bound] };
+      if (listsMembers && bound[0] !== undefined)
+        throw invalid(
+          `Cluster member ${quote(bound[0])} cannot leave its only group. Keep it in "members", or add it to a different group first`,
+          coded('in-use'),
+        );
+      return { group, put, config: put.config ?? group.config, members: [...put.members, ...bound] };
     };
     const first = await this.store.read(planned);
     const computed = await this.prepare(first.group.config, first.config, first.members);
@@ -80,7 +88,6 @@ export class GroupsService {
       const context = { description: put.description, members: put.members };
       tx.emit(groupEvent(caller, 'cluster-group-updated', name, context));
     });
-    for (const member of first.bound) caller.warn?.(`Cluster member ${quote(member)} stays in ${quote(name)}, which is its only group`);
   }
 
   async rename(caller: Caller, name: string, newName: string): Promise<void> {

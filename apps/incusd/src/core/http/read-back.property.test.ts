@@ -1,6 +1,7 @@
 /** What a client wrote reads back unchanged. Terraform and Ansible take any difference for a change that they must undo. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import type { Fields, WrittenKind } from '../../../../../test/fixtures/written-objects.js';
@@ -29,10 +30,15 @@ const NOT_TRIED: Readonly<Record<string, string>> = {
   '/x-stacks/{name}': 'It has no PUT, and `stack-policy.test.ts` reads its keys back',
 };
 
+const { paths: PATHS } = JSON.parse(readFileSync(join(import.meta.dirname, '../../../../../docs/reference/openapi.json'), 'utf8')) as {
+  readonly paths: Readonly<Record<string, object>>;
+};
+
 let slice: DaemonSlice;
 
 beforeAll(async () => {
   slice = await startWrittenWorld();
+  await sendTo(slice, 'POST', '/instances/kept/snapshots', { name: 'fixed' });
 });
 afterAll(() => slice.dispose());
 
@@ -57,11 +63,13 @@ async function expectStored(kind: WrittenKind, written: Fields): Promise<Fields>
 }
 
 /** As Terraform does: the new fields, with the rest of the object and the server's keys as they were read. */
-async function update(kind: WrittenKind, written: Fields): Promise<void> {
-  const before = await read(kind);
+function updated(kind: WrittenKind, before: Fields, written: Fields): Fields {
   const config = { ...keysOf(before, (key) => isServers(kind, key)), ...(written['config'] as Fields | undefined) };
-  await sendTo(slice, 'PUT', kind.path, { ...before, ...written, ...('config' in written ? { config } : {}) });
+  return { ...before, ...written, ...('config' in written ? { config } : {}) };
 }
+
+const update = async (kind: WrittenKind, written: Fields): Promise<void> =>
+  sendTo(slice, 'PUT', kind.path, updated(kind, await read(kind), written));
 
 test.each(Object.entries(KINDS))(
   '/1.0%s reads back as it was created or updated, and writing it back changes nothing',
@@ -82,10 +90,54 @@ test.each(Object.entries(KINDS))(
   },
 );
 
+/** Up to three contents, in which this field has different values. */
+function rivalsFor(kind: WrittenKind, field: string): Fields[] {
+  const random = new Seeded(1);
+  const meaning = (fields: Fields): unknown => withSets(kind, kind.stored?.(fields) ?? fields)[field];
+  const rivals: Fields[] = [];
+  for (let draw = 0; draw < 50 && rivals.length < 3; draw++) {
+    const drawn = kind.fields(random);
+    if (!rivals.some((rival) => isDeepStrictEqual(meaning(rival), meaning(drawn)))) rivals.push(drawn);
+  }
+  return rivals;
+}
+
+/** @returns Empty after a success. */
+async function errorOf(method: 'PUT' | 'PATCH', kind: WrittenKind, body: Fields, etag: string): Promise<string> {
+  const answer = await slice.ask(method, `/1.0${kind.path}`, body, { 'if-match': etag });
+  return answer.status === 202 ? slice.outcome(answer) : answer.error;
+}
+
+test.each(Object.entries(KINDS))('of two writes to /1.0%s with one ETag, one fails, whichever field they change', async (route, kind) => {
+  const sample = kind.fields(new Seeded(1));
+  if (kind.creation !== undefined) await sendTo(slice, 'POST', kind.creation[0], { ...kind.creation[1], ...sample });
+  const methods = (['PUT', 'PATCH'] as const).filter((method) => method.toLowerCase() in (PATHS[`/1.0${route}`] ?? {}));
+  for (const field of Object.keys(sample)) {
+    const [base = {}, first, second = first] = rivalsFor(kind, field);
+    if (first === undefined || second === undefined) continue;
+    for (const method of methods) {
+      await update(kind, base);
+      const { metadata, headers } = await slice.ask('GET', `/1.0${kind.path}`);
+      const bodies = [first, second].map((rival) => updated(kind, metadata, { [field]: rival[field] }));
+      const errors = await Promise.all(bodies.map((body) => errorOf(method, kind, body, headers.etag ?? '')));
+      expect([method, field, ...errors.sort()]).toEqual([method, field, '', expect.stringContaining("ETag doesn't match")]);
+    }
+  }
+  if (kind.creation !== undefined) await sendTo(slice, 'DELETE', kind.path);
+});
+
+test.each([
+  ['/instances/kept/snapshots/fixed', { config: { 'user.note': 'new' } }, 'read-only'],
+  ['/instances/kept/snapshots/fixed', { description: 'new' }, 'read-only'],
+  ['/storage-pools/pool/volumes/custom/data/snapshots/kept', { config: { 'user.note': 'new' } }, 'read-only'],
+  ['/storage-pools/pool/volumes/container/kept/snapshots/fixed', { expires_at: '2098-01-01T00:00:00Z' }, 'expires with'],
+  ['/cluster/groups/default', { members: [] }, 'only group'],
+])('an edit of /1.0%s that cannot be applied is refused: %j', async (path, edit, cause) => {
+  await expect(sendTo(slice, 'PUT', path, { ...(await slice.ok<Fields>('GET', `/1.0${path}`)), ...edit })).rejects.toThrow(cause);
+});
+
 test('every route with PUT or PATCH is tried, or listed with a reason', () => {
-  const description = readFileSync(join(import.meta.dirname, '../../../../../docs/reference/openapi.json'), 'utf8');
-  const { paths } = JSON.parse(description) as { readonly paths: Readonly<Record<string, object>> };
-  const routes = Object.entries(paths).flatMap(([path, methods]) =>
+  const routes = Object.entries(PATHS).flatMap(([path, methods]) =>
     'put' in methods || 'patch' in methods ? [path.slice('/1.0'.length)] : [],
   );
   expect([...Object.keys(KINDS), ...Object.keys(NOT_TRIED)].sort()).toEqual(routes.sort());

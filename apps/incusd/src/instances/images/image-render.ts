@@ -30,13 +30,6 @@ export const renderImage = (record: ImageRecord, payer?: string): Image => ({
   ...(payer === undefined ? {} : { x_charged_to: payer }),
 });
 
-/** What the ETag of an image covers, in the contract's order. */
-export const imageEtag = (image: Pick<Image, 'public' | 'auto_update' | 'properties'>): unknown => [
-  image.public,
-  image.auto_update,
-  image.properties,
-];
-
 /** Operators set dates through `admin sql` in SQLite's spelling, with a space and an offset. */
 function wireTime(stored: string | undefined): string {
   if (stored === undefined) return ZERO_TIME;

@@ -3,11 +3,11 @@ import { RouteConfig } from '@nestjs/platform-fastify';
 import type { FastifyRequest } from 'fastify';
 import type { ImagePut } from '@incus/api/images/image.js';
 import { ImagePutPatchSchema, ImagePutSchema } from '@incus/api/images/image.schema.js';
+import { imageEtag } from '@incus/api/server/etag-values.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
 import { listReply } from '../../core/http/list.js';
 import { accepted, checkIfMatch, type Reply, sync } from '../../core/http/reply.js';
 import { CallerOf, HttpRequest, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../../core/http/request.js';
-import { imageEtag } from './image-render.js';
 import { ImagesService } from './images.service.js';
 import { ImageRefreshService } from './remote/image-refresh.service.js';
 

@@ -91,17 +91,17 @@ export class ImagesService {
     });
   }
 
-  /** PATCH of an image reaches `public`, `auto_update` and single properties, nothing else. */
+  /** PATCH of an image merges single properties, and replaces the other fields that it has. */
   async patch(caller: Caller, prefix: string, patch: Partial<ImagePut>, check: (current: Image) => void): Promise<void> {
     await this.change(caller, prefix, (current, record) => {
       check(current);
       return {
         public: patch.public ?? current.public,
         autoUpdate: patch.auto_update ?? current.auto_update,
-        expiresAt: record.expiresAt,
+        expiresAt: patch.expires_at === undefined || isUnsetTimestamp(patch.expires_at) ? record.expiresAt : patch.expires_at,
         properties: { ...current.properties, ...patch.properties },
         filename: record.filename,
-        profiles: undefined,
+        profiles: patch.profiles ?? undefined,
       };
     });
   }

@@ -274,14 +274,14 @@ describe('an image', () => {
     expect(slice.actions().filter((action) => action === 'image-updated')).toHaveLength(2);
   });
 
-  test('is patched property by property, and in nothing but public, auto_update and properties', async () => {
+  test('is patched property by property, and in each other field that the patch has', async () => {
     const patch = { properties: { x: 'y', os: '' }, public: true, expires_at: '2031-01-01T00:00:00Z', profiles: [] };
     expect((await slice.send('PATCH', `/1.0/images/${fingerprint}`, patch)).status).toBe(200);
     expect(await slice.image(fingerprint)).toMatchObject({
       properties: { release: '1.0', x: 'y' },
       public: true,
-      expires_at: '2100-01-01T00:00:00Z',
-      profiles: ['default'],
+      expires_at: '2031-01-01T00:00:00Z',
+      profiles: [],
     });
   });
 

@@ -20,14 +20,17 @@ export class InstanceMetadataController {
     return found === undefined ? sync(merged(this.metadata.empty, {})) : sync(merged(found, {}), etagOfMetadata(found));
   }
 
-  /** Unlike PATCH it asks for no ETag, as in the contract. */
   @Put()
   async put(
     @CallerOf caller: Caller,
+    @HttpRequest request: FastifyRequest,
     @PathName('instance') instance: string,
     @Json(ImageMetadataSchema) put: ImageMetadata,
   ): Promise<Reply> {
-    await this.metadata.update(caller, instance, () => put);
+    await this.metadata.update(caller, instance, (current) => {
+      checkIfMatch(request, etagOfMetadata(current));
+      return put;
+    });
     return sync();
   }
 

@@ -7,6 +7,8 @@ import {
   InstanceSnapshotPutPatchSchema,
   InstanceSnapshotsPostSchema,
 } from '@incus/api/instances/instance-snapshot.schema.js';
+import type { InstanceSnapshotRecord } from '@incus/db/repositories/instances/instance-snapshots.repository.js';
+import { refuseSnapshotEdits } from '../../core/http/fixed-fields.js';
 import type { Caller } from '../../core/access/caller.js';
 import { filteredSlices } from '../../core/http/list.js';
 import { streamed } from '../../core/http/streamed-list.js';
@@ -95,10 +97,13 @@ export class InstanceSnapshotsController {
     put: Partial<InstanceSnapshotPut>,
   ): Promise<Reply> {
     const found = await this.snapshots.find(caller, instance, name);
-    checkIfMatch(request, etagOfSnapshot(found.snapshot));
+    const check = (current: InstanceSnapshotRecord): void => checkIfMatch(request, etagOfSnapshot(current));
+    check(found.snapshot);
+    const shown = await this.snapshots.render(caller, found);
+    refuseSnapshotEdits(request.body, shown, ['architecture', 'config', 'description', 'devices', 'profiles']);
     const given = (request.body as { readonly expires_at?: unknown } | null)?.expires_at;
     const { expires_at: expiresAt } = put;
     const expiry = typeof given === 'string' && expiresAt !== undefined ? { expiresAt: expiryOf(expiresAt) } : undefined;
-    return accepted(this.snapshots.update(caller, found, expiry));
+    return accepted(this.snapshots.update(caller, found, expiry, check));
   }
 }

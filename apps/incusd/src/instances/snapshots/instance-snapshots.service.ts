@@ -101,7 +101,13 @@ export class InstanceSnapshotsService {
   }
 
   /** @param expiry Undefined: nothing changes, and the request succeeds as in Incus. */
-  update(caller: Caller, { instance, snapshot }: FoundSnapshot, expiry: { readonly expiresAt: string | undefined } | undefined): Operation {
+  /** @param check Runs in the transaction, and may refuse (ETag). */
+  update(
+    caller: Caller,
+    { instance, snapshot }: FoundSnapshot,
+    expiry: { readonly expiresAt: string | undefined } | undefined,
+    check: (current: FoundSnapshot['snapshot']) => void,
+  ): Operation {
     return this.operations.begin(caller, {
       ...shown(instance, snapshot.name),
       description: 'Updating snapshot',
@@ -109,7 +115,9 @@ export class InstanceSnapshotsService {
         if (expiry === undefined) return;
         await this.kind.exclusive(instance, () =>
           this.store.transaction(async (tx) => {
-            if (findInstanceSnapshotById(tx, snapshot.id) === undefined) throw this.kind.missing();
+            const current = findInstanceSnapshotById(tx, snapshot.id);
+            if (current === undefined) throw this.kind.missing();
+            check(current);
             requireRights(tx, caller.requestor);
             await setSnapshotExpiry(tx, snapshot.id, expiry.expiresAt);
           }),

@@ -52,13 +52,6 @@ import { effect, shownVolume } from '../../core/changes/participant.js';
 import { ifAnswering } from '../../core/stalls.js';
 import { warnOfIdleSchedule } from '../snapshots/idle-schedules.js';
 
-/** What the ETag of a volume covers, in Incus' order. */
-export const storageVolumeEtag = (volume: Pick<StorageVolume, 'name' | 'type' | 'config'>): unknown => [
-  volume.name,
-  volume.type,
-  volume.config,
-];
-
 @Injectable()
 export class StorageVolumesService {
   constructor(

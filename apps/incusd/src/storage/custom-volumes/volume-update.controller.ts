@@ -4,11 +4,13 @@ import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { StorageVolume, StorageVolumePut } from '@incus/api/storage/storage-volume.js';
 import { StorageVolumePutPatchSchema, StorageVolumePutSchema } from '@incus/api/storage/storage-volume.schema.js';
+import { storageVolumeEtag } from '@incus/api/server/etag-values.js';
 import type { Caller } from '../../core/access/caller.js';
 import { mergePatch } from '../../core/http/patch.js';
+import { fieldOf } from '../../core/http/fixed-fields.js';
 import { checkIfMatch, type Reply, sync } from '../../core/http/reply.js';
 import { CallerOf, HttpRequest, Json } from '../../core/http/request.js';
-import { storageVolumeEtag, StorageVolumesService } from './storage-volumes.service.js';
+import { StorageVolumesService } from './storage-volumes.service.js';
 import type { NamedVolume } from '../core/volume-names.js';
 import { VolumeOfPath } from '../core/volume-of-path.js';
 import { VolumeSnapshotsService } from '../volume-snapshots/volume-snapshots.service.js';
@@ -34,7 +36,7 @@ export class VolumeUpdateController {
       checkIfMatch(request, storageVolumeEtag(await this.volumes.get(caller, named)));
       await this.snapshots.restore(caller, named, put.restore ?? '');
       // Without a configuration only the content changes; with one it applies to what was restored.
-      if (!hasConfig(request.body)) return sync();
+      if (fieldOf(request.body, 'config') === undefined) return sync();
     }
     await this.updates.update(caller, named, (current) => {
       if ((put.restore ?? '') === '') checkIfMatch(request, storageVolumeEtag(current));
@@ -58,7 +60,3 @@ export class VolumeUpdateController {
     return sync();
   }
 }
-
-/** Field names are matched in any case, as everywhere. */
-const hasConfig = (body: unknown): boolean =>
-  Object.entries(body ?? {}).some(([field, value]) => field.toLowerCase() === 'config' && value !== null);

@@ -8,6 +8,7 @@ import {
   StorageVolumeSnapshotPutSchema,
   StorageVolumeSnapshotsPostSchema,
 } from '@incus/api/storage/storage-volume.schema.js';
+import { refuseSnapshotEdits } from '../../core/http/fixed-fields.js';
 import { type Caller, DEFAULT_PROJECT, link } from '../../core/access/caller.js';
 import { mergePatch } from '../../core/http/patch.js';
 import { accepted, checkIfMatch, type Reply, sync } from '../../core/http/reply.js';
@@ -71,6 +72,7 @@ export class VolumeSnapshotsController {
   ): Promise<Reply> {
     await this.snapshots.update(caller, volume, snapshot, (current) => {
       checkIfMatch(request, etagOfVolumeSnapshot(current));
+      refuseSnapshotEdits(request.body, current, ['config']);
       return put;
     });
     return sync();
@@ -86,6 +88,7 @@ export class VolumeSnapshotsController {
   ): Promise<Reply> {
     await this.snapshots.update(caller, volume, snapshot, (current) => {
       checkIfMatch(request, etagOfVolumeSnapshot(current));
+      refuseSnapshotEdits(request.body, current, ['config']);
       return mergePatch<StorageVolumeSnapshotPut>({ description: current.description, expires_at: current.expiresAt ?? ZERO_TIME }, patch);
     });
     return sync();

@@ -126,8 +126,10 @@ export class VolumeSnapshotsService {
     await this.store.transaction(async (tx) => {
       const { volume, snapshot } = this.find(caller, tx, named, name);
       const put = change(snapshot);
-      // The expiry of a root volume's snapshot is that of the instance snapshot.
-      const expiresAt = volume.type === 'custom' ? expiryOf(put.expires_at) : snapshot.expiresAt;
+      const wanted = expiryOf(put.expires_at);
+      if (volume.type !== 'custom' && wanted !== undefined && Date.parse(wanted) !== Date.parse(snapshot.expiresAt ?? ''))
+        throw invalid('The snapshot of a root volume expires with that of its instance. Edit that one with "incus config edit"');
+      const expiresAt = volume.type === 'custom' ? wanted : snapshot.expiresAt;
       if (expiresAt !== undefined) refuseInstanceSnapshot(tx, volume, name, 'An expiry of snapshots is');
       await updateVolumeSnapshot(tx, snapshot.id, { description: put.description, expiresAt });
       const path = [...addressOf(volume), 'snapshots', name];

@@ -336,6 +336,13 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     find: keysWith({ 'user.cluster.upgrade_finalize': 'manual' }),
   },
   { title: 'Export does not overwrite a file', action: 'Add --force to scripts that reuse a name.' },
+  {
+    title: 'Exports and copies of data in use are of one instant',
+    action: 'On dir and thick LVM, leave room in the pool for a copy of what you export while it is in use.',
+  },
+  { title: 'Repositories are verified daily', action: 'If downloads cost money, set verify.schedule on the repository.' },
+  { title: 'An edit that cannot be applied is refused', action: 'Remove read-only fields from the files that scripts give to "edit".' },
+  { title: 'The disks of a stopped container have no files', action: 'Start the container first, or use "incus storage volume file".' },
   { title: 'Info hides secrets', action: 'Add --show-sensitive to scripts that read them.' },
   { title: 'Apply has no --set and no --merge', action: 'Write --stack instead of --set, and leave out --merge.' },
   {
