@@ -97,7 +97,7 @@ export const SHAPES = {
   Stack:
     'id:i name:s project:s status:s proxy_off:b? services:[]StackService volumes:[]s networks:[]s checkpoint:*StackCheckpoint revisions:[]StackRevision',
   StackRevision: 'revision:i created_at:s author:s restores:i has_source:b',
-  StackService: 'name:s instance:s image:s status:s health:s location:s ports:[]s urls:[]s? last_end:*InstanceEnd?',
+  StackService: 'name:s instance:s image:s status:s problem:s? health:s location:s ports:[]s urls:[]s? last_end:*InstanceEnd?',
   StackCheckpoint: 'snapshot:s created_at:s added:[]s',
   InstanceCopy: 'member:s status:s taken_at:*s age_seconds:*i sent_bytes:i duration_seconds:f error:s',
   Protection: 'type:s name:s project:s pool:s location:s failover:FailoverProtection restores:[]RestoreProtection',

@@ -163,6 +163,8 @@ import { BootOrder } from '../instances/startup/boot-order.js';
 import { SharedNetworkRestarts } from '../instances/lifecycle/shared-network-restarts.js';
 import { UpdateGates } from '../instances/ports/update-gates.js';
 import { EndRecorder } from '../instances/ends/end-recorder.js';
+import { PathWaits } from '../instances/lifecycle/path-waits.js';
+import { KnownPaths } from '../instances/lifecycle/start/known-paths.js';
 
 /** For the rebalancer to undo a move that the stop has cancelled. */
 const CANCELLED_MOVE_MS = 20_000;
@@ -269,6 +271,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
     nest.get(UplinkWatch),
 
     { start: () => nest.get(InstanceLinks).removeHalfMade() },
+    nest.get(KnownPaths),
     nest.get(InstanceRecovery),
     nest.get(MoveEnds),
     { stop: () => recovery.stop() },
@@ -390,6 +393,7 @@ function stepsOf(nest: INestApplication, handlers: Handlers): Step[] {
       },
     },
     nest.get(ReadyReconciler),
+    nest.get(PathWaits),
     nest.get(UnhealthyRestarts),
     nest.get(SharedNetworkRestarts),
     { stop: () => nest.get(PolicyRestarts).stop() },

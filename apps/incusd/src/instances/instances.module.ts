@@ -243,6 +243,9 @@ import { LifetimeController } from './lifetime/lifetime.controller.js';
 import { LifetimeService } from './lifetime/lifetime.service.js';
 import { GuestUpdates } from './guest/guest-updates.js';
 import { UpdateGates } from './ports/update-gates.js';
+import { PathWaits } from './lifecycle/path-waits.js';
+import { KnownPaths } from './lifecycle/start/known-paths.js';
+import { PathChecks } from './lifecycle/start/path-checks.js';
 
 @Module({
   imports: [DriversModule, OperationsModule, ImagesModule, StorageModule, NetworksModule, NetworkAclsModule],
@@ -336,6 +339,9 @@ import { UpdateGates } from './ports/update-gates.js';
     BackendReporter,
     UpdateGates,
     StartRetries,
+    KnownPaths,
+    PathChecks,
+    PathWaits,
     PolicyRestarts,
     UnhealthyRestarts,
     SharedNetworkRestarts,
@@ -486,6 +492,7 @@ import { UpdateGates } from './ports/update-gates.js';
     { provide: ProfileUsers.token, useExisting: InstanceProfileUsers },
   ],
   exports: [
+    KnownPaths,
     EndRecorder,
     FailedEnds,
     RunDrain,

@@ -34,6 +34,7 @@ import { stackDataOf } from './stack-data.js';
 import { sharedNetworkOf } from './shared-network.js';
 import { chosenRoutesOf, proxyPortsOf } from './stack-routes.js';
 import { isAutomaticRestart } from '../instances/core/end-cause.js';
+import { isMeantToRun } from '../instances/core/meant-to-run.js';
 
 type States = (service: Service) => Promise<InstanceState | undefined>;
 
@@ -160,13 +161,16 @@ function serviceOf({ instance }: Service, state: InstanceState | undefined, prox
   const exit = state?.status === 'Stopped' ? config[EXIT_STATUS_KEY] : undefined;
   const urls = parseRoutes(config[ROUTES_KEY]).map((route) => routeUrl(route, proxy));
   const end = state?.x_last_end;
+  const problem = state?.x_problem;
+  const isWaiting = state?.status === 'Stopped' && problem !== undefined && isMeantToRun(instance);
   const isEndShown = end !== undefined && (state?.status === 'Stopped' || isAutomaticRestart(end));
   return {
     name: serviceNameOf(instance),
     instance: name,
     image: config[APPLY_KEYS.image] ?? '',
     location,
-    status: exit ? endOf(config, exit) : (state?.status ?? 'Unknown'),
+    status: isWaiting ? 'Waiting' : exit ? endOf(config, exit) : (state?.status ?? 'Unknown'),
+    ...(problem !== undefined && { problem }),
     health: state?.x_health?.status ?? '',
     ports: devicesOfType(expandedDevices, 'proxy').map(([, { listen, connect = '' }]) => `${listen} -> ${connect.split(':').at(-1)}`),
     ...(urls.length > 0 && { urls }),

@@ -5,6 +5,7 @@ import type { ConfigMap, DevicesMap } from '../values/config-map.js';
 import type { StackRevision } from './stack-source.js';
 import type { StackData } from './stack-data.js';
 import type { InstanceEnd } from '../instances/instance-end.js';
+import { isFalse, isTrue } from '../values/go-text.js';
 
 export const STACKS_EXTENSION = 'x_stacks';
 export const STACK_COMMANDS_EXTENSION = 'x_stack_commands';
@@ -32,8 +33,10 @@ export interface StackService {
   readonly name: string;
   readonly instance: string;
   readonly image: string;
-  /** That of the instance; `Completed`, `Failed` or `Restarting` once its command has ended; `Unknown` on a silent member. */
+  /** That of the instance; `Completed`, `Failed` or `Restarting` once its command has ended; `Waiting` for a host path; `Unknown` on a silent member. */
   readonly status: string;
+  /** What keeps it from working, and the next step. */
+  readonly problem?: string;
   /** Empty without a health check. */
   readonly health: string;
   readonly location: string;
@@ -158,6 +161,15 @@ const HOST_DEVICE = /^(unix-.*|gpu|usb|pci|infiniband)$/;
 
 export const isHostDataDisk = ({ type, pool, source = '' }: ConfigMap): boolean =>
   type === 'disk' && !pool && source.startsWith('/') && !SYSTEM_PATH.test(source);
+
+/** Its data is in no storage pool, so no copy of the instance has it. */
+export const isOutsideData = (disk: ConfigMap): boolean => isHostDataDisk(disk) || /^ceph(fs)?:/.test(disk['source'] ?? '');
+
+/** The names of the disks through which a fork would write to the data of its parent. */
+export const uncopiedDisks = (devices: DevicesMap): string[] =>
+  Object.entries(devices).flatMap(([name, disk]) =>
+    isOutsideData(disk) && !isTrue(disk['readonly']) && !isFalse(disk['attached']) ? [name] : [],
+  );
 
 export const hostPathsOf = (devices: DevicesMap): string[] =>
   Object.values(devices)

@@ -11,7 +11,7 @@ export interface ForkOptions extends TaskOptions {
   readonly names?: readonly string[] | undefined;
   /** Overrides keys of the parent. */
   readonly config?: ConfigMap | undefined;
-  /** Replace those of the parent. Their volumes are not copied. */
+  /** Replace those of the parent. Their volumes are not copied. A writable host path must be given here, as it is or with the type `none`. */
   readonly devices?: DevicesMap | undefined;
   /** The time until their deadline, such as `30m`: the key `lifetime.duration`. Default: the parent's, counted from now. */
   readonly lifetime?: string | undefined;

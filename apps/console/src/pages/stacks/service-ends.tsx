@@ -23,10 +23,11 @@ export function FailedServices({ stack: { services, project } }: { readonly stac
 }
 
 export function ServiceStatus({ service }: { readonly service: StackService }): ReactNode {
-  const { status, last_end: end } = service;
+  const { status, problem, last_end: end } = service;
   return (
     <>
       <Status status={status} tone={status === 'Failed' || failureOf(service) ? 'bad' : undefined} />
+      {problem && <div className="detail-line">{problem}</div>}
       {end && (
         <div className="detail-line">
           {end.reason === 'requested' ? end.message : end.summary}, <Time value={end.at} />

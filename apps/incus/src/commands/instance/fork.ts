@@ -28,7 +28,7 @@ incus fork base try1 try2 --share cache
     count: intFlag('Number of forks (default: one for each name, or else one)', { kind: 'uint32' }),
     config: listFlag('Config key/value to apply to the forks', 'c'),
     lifetime: textFlag('Time until the forks expire, such as 30m or 7d'),
-    share: listFlag('Disk whose volume is shared instead of copied'),
+    share: listFlag('Disk whose volume or host path the forks share with their parent'),
     without: listFlag('Device that the forks do not get'),
     ephemeral: boolFlag('Delete each fork when it stops', 'e'),
     'no-start': boolFlag('Leave the forks stopped'),

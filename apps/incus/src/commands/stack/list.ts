@@ -44,6 +44,8 @@ export const list = command({
       raw,
       type: '[]Stack',
     });
+    for (const { instance, problem } of flags.format === 'table' && !cli.quiet ? raw.flatMap(({ services }) => services) : [])
+      if (problem !== undefined) printErrorLine(`Warning: ${instance}: ${problem}`);
     if (raw.some((one) => one.proxy_off) && flags.format === 'table' && !cli.quiet) warnOfProxyOff();
     if (raw.length === 0 && flags.format === 'table' && !cli.quiet) printErrorLine(`Note: ${ONLY_COMPOSE}`);
   },

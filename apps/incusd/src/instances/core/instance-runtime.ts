@@ -113,6 +113,8 @@ export class InstanceRuntime {
   leaseRenewed: (signal: AbortSignal) => Promise<void> = async () => undefined;
   /** Runs a planned stop after the routes of the instance have stopped sending it requests. */
   whileDrained = (_id: number, stop: () => Promise<void>): Promise<void> => stop();
+  /** Called when an instance arrives from a different member. */
+  onArrival = (_id: number): void => undefined;
   /** Waits until the ports of an instance that starts on trial are closed. It never rejects. */
   untilGated: (id: number) => Promise<void> = async () => undefined;
   /** Routes send these no requests until the verdict of their stack's update. */
@@ -123,6 +125,8 @@ export class InstanceRuntime {
   readonly trials = new Map<number, Trial>();
   /** Stopped instances that the daemon will start once a different one is ready. A start or a stop ends that. */
   readonly awaitingOthers = new Set<number>();
+  /** Stopped instances that the daemon will start once a host path is back, with the reason. A start or a stop ends that. */
+  readonly awaitingPaths = new Map<number, string>();
   /** Forks of VMs that still have their parent's machine ID. */
   readonly awaitingIdentity = new Set<number>();
   readonly exports = new RunningExports();
@@ -328,6 +332,7 @@ export class InstanceRuntime {
   /** Records that the instance arrives from a different member. */
   arrive(id: number): void {
     this.departed.delete(id);
+    this.onArrival(id);
     // It has been on a different member since the fence stopped it, so its move decides whether it starts.
     this.fenced.delete(id);
   }
@@ -464,6 +469,7 @@ export class InstanceRuntime {
     this.running.clear();
     this.departed.clear();
     this.awaitingOthers.clear();
+    this.awaitingPaths.clear();
     for (const id of ids) this.tellChange(id);
   }
 

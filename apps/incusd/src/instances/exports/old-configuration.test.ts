@@ -322,6 +322,8 @@ test('a snapshot does not get a volume that an earlier release created after it,
   await backdate(1961);
   expect(await restore('aged')).toEqual({ error: '', warning: '' });
   await setDevices('aged', {});
+  await must('POST', 'instances', { name: 'aged-copy', source: { type: 'copy', source: 'aged/s' } });
+  expect((await show('aged-copy')).devices['data']?.['source']).toBe('aged (deleted)');
   expect((await restore('aged')).warning).toContain('Volume "aged" was deleted');
   expect(await start('aged')).toContain('set "source" of the disk to "aged"');
 });

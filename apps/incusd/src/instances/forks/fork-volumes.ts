@@ -64,10 +64,13 @@ export function forkedVolumes(view: View, parent: InstanceRecord, fork: string, 
 const heldElsewhere = (device: string, { name }: StorageVolumeRecord): Error =>
   invalid(
     `Cannot copy shared block volume ${quote(name)}, because a different cluster member holds it. Share the disk, or leave it out`,
-    because(
-      'choice-required',
-      `devices.${device}`,
-      { label: 'Share the volume', flag: shellCommand('--share', device) },
-      { label: 'Leave the disk out', flag: shellCommand('--without', device) },
-    ),
+    shareOrLeaveOut(device),
+  );
+
+export const shareOrLeaveOut = (device: string) =>
+  because(
+    'choice-required',
+    `devices.${device}`,
+    { label: 'Share the disk', flag: shellCommand('--share', device) },
+    { label: 'Leave the disk out', flag: shellCommand('--without', device) },
   );

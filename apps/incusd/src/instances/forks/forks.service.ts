@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
 import { FORKS_MAX } from '@incus/api/instances/instance-fork.js';
-import { isTrue, quote } from '@incus/api/values/go-text.js';
+import { uncopiedDisks } from '@incus/api/server/stack.js';
+import { quote } from '@incus/api/values/go-text.js';
 import { instanceNameError, requireName } from '@incus/api/values/names.js';
 import { invalid } from '@incus/base/fault.js';
 import { because } from '@incus/base/refusal.js';
@@ -10,9 +11,9 @@ import { link } from '../../core/access/caller.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { OperationsService } from '../../core/operations/operations.service.js';
 import { PendingNames } from '../core/pending-names.js';
-import { attachedDisks } from '../devices/disk/disk-selectors.js';
 import { ForkPlanner, type ForkRequest } from './fork-planner.js';
 import { ForkWorkflow } from './fork-workflow.js';
+import { shareOrLeaveOut } from './fork-volumes.js';
 
 /** With the random suffix, a name has at most 63 characters. */
 const PREFIX_MAX = 54;
@@ -34,7 +35,7 @@ export class ForksService {
     demandInProject(caller, 'can_create_instances', project);
     const names = namesOf(request);
     const plans = await this.planner.plan(request, names);
-    for (const warning of warningsOf(request)) caller.warn?.(warning);
+    requireChoices(request);
     return this.operations.begin(caller, {
       description: 'Forking instance',
       project,
@@ -64,10 +65,12 @@ function namesOf({ parent, post: { names, count } }: ForkRequest): string[] {
   return names;
 }
 
-function warningsOf({ parent, post }: ForkRequest): string[] {
-  return attachedDisks(parent.expandedDevices)
-    .filter(
-      ([name, { source = '', readonly }]) => /^(\/|ceph(fs)?:)/.test(source) && !isTrue(readonly) && !Object.hasOwn(post.devices, name),
-    )
-    .map(([name]) => `Disk ${quote(name)} is no volume, so it is not copied: the forks and their parent write to the same data`);
+/** A fork gets no copy of a host path or of a disk of Ceph. @throws Fault `invalid` */
+function requireChoices({ parent, post }: ForkRequest): void {
+  const name = uncopiedDisks(parent.expandedDevices).find((one) => !Object.hasOwn(post.devices, one));
+  if (name === undefined) return;
+  throw invalid(
+    `Disk ${quote(name)} is no volume, so the forks would write to the data of their parent. Share the disk, or leave it out`,
+    shareOrLeaveOut(name),
+  );
 }

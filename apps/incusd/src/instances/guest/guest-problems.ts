@@ -72,7 +72,8 @@ export class GuestProblems {
 
   /** The cause and the next step, for users. */
   textOf(id: number): string | undefined {
-    return this.known.get(id)?.text;
+    const awaited = this.runtime.awaitingPaths.get(id);
+    return this.known.get(id)?.text ?? (awaited && `It starts when its host path is back. ${awaited}`);
   }
 
   isHalted(id: number): boolean {

@@ -33,13 +33,15 @@ export class InstanceStartService {
     const leaseEpoch = await this.checks.untilOwned(given, signal);
     if (this.runtime.isFrozen(given.id)) return this.freezer.unfreeze(caller, given);
     this.checks.requireStartable(given);
-    const { instance, prepared } = await this.prepare(given.id, leaseEpoch, options);
+    const { instance, prepared } = await this.prepare(caller, given.id, leaseEpoch, options);
     const handle = await this.records.whileBooting(instance, () => this.guest.boot(caller, instance, prepared.spec, signal, options));
     await this.records.recordStart(caller, instance, options.event ?? 'instance-started', isBoot(options), prepared);
+    await this.checks.paths.known.note(instance);
     this.problems.reportStart(caller, instance, handle);
   }
 
   private async prepare(
+    caller: Caller | undefined,
     id: number,
     leaseEpoch: string,
     options: StartOptions,
@@ -48,13 +50,14 @@ export class InstanceStartService {
     // A VM that arrives by live migration is running already.
     if (options.arrive === undefined) refuseProtectedStart(instance);
     this.checks.refuseConflicts(instance);
+    await this.checks.paths.require(caller, instance);
     try {
       return { instance, prepared: await this.host.prepare(instance, leaseEpoch) };
     } catch (error) {
       // The rename of a volume or a network changes the devices without waiting for the instance's lock.
       const now = await this.records.completeConfig(id).catch(() => instance);
       if (isDeepStrictEqual(now.expandedDevices, instance.expandedDevices)) throw error;
-      return this.prepare(id, leaseEpoch, options);
+      return this.prepare(caller, id, leaseEpoch, options);
     }
   }
 }

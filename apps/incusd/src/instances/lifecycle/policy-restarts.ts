@@ -93,7 +93,7 @@ export class PolicyRestarts {
   }
 
   isWaiting(id: number): boolean {
-    return this.pauses.has(id) && !this.runtime.isRunning(id);
+    return (this.pauses.has(id) || this.runtime.awaitingPaths.has(id)) && !this.runtime.isRunning(id);
   }
 
   /**
@@ -108,6 +108,7 @@ export class PolicyRestarts {
   /** A stop during the pause, or before the restore. Must be called while holding the instance's lock. */
   async stopWaiting(instance: InstanceRecord, how: StopRecord): Promise<void> {
     await this.records.record(instance, how);
+    this.runtime.awaitingPaths.delete(instance.id);
     this.forget(instance.id);
   }
 
@@ -154,7 +155,7 @@ export class PolicyRestarts {
     const { id } = given;
     if (this.isStopped || this.restarts.get(id) !== planned) return;
     const instance = this.find(id);
-    if (instance?.nodeId !== this.thisMember.id) return this.forget(id);
+    if (instance?.nodeId !== this.thisMember.id || this.runtime.awaitingPaths.has(id)) return this.forget(id);
     const policy = activePolicy(instance);
     const next = policy === undefined ? undefined : nextRestart(policy, planned, { exitStatus: undefined, ranMs: 0 });
     const message = `Failed to restart the instance: ${publicMessageOf(error)}`;

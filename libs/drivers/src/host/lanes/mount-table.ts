@@ -1,5 +1,5 @@
-import { openSync, readFileSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { existsSync, openSync, readFileSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { libc } from '../libc.js';
 
 /** One line of `/proc/PID/mountinfo`, decoded. */
@@ -89,4 +89,14 @@ export function mountOf(path: string): MountEntry | undefined {
   let point = path;
   while (!byPoint.has(point) && point !== dirname(point)) point = dirname(point);
   return byPoint.get(point);
+}
+
+/** Where the host mounts file systems at its boot, besides the root. */
+export function fstabMountPoints(file = '/etc/fstab'): string[] {
+  const lines = existsSync(file) ? readFileSync(file, 'latin1').split('\n') : [];
+  return lines.flatMap((line) => {
+    const [source = '', point = '', , options = ''] = line.trim().split(/\s+/);
+    const isMountedAtBoot = !source.startsWith('#') && /^\/./.test(point) && !options.split(',').includes('noauto');
+    return isMountedAtBoot ? [resolve(decodePath(point))] : [];
+  });
 }

@@ -13,6 +13,8 @@ import { PowerMachine } from '../power-machine.js';
 import { Journal } from '../../../core/changes/journal.js';
 import { moveSubject } from '../../../core/changes/records.js';
 import { requireRestoredPaths } from './restored-paths.js';
+import { PathChecks } from './path-checks.js';
+import { refuseOriginalData } from './original-data.js';
 
 /** Decides whether an instance may start now. */
 @Injectable()
@@ -23,6 +25,7 @@ export class StartChecks {
     @Inject(PowerMachine) private readonly machine: PowerMachine,
     @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
     @Inject(SpecBuilder) private readonly specs: SpecBuilder,
+    @Inject(PathChecks) readonly paths: PathChecks,
   ) {}
 
   /**
@@ -49,8 +52,9 @@ export class StartChecks {
       throw new Fault('unavailable', `The replica of the instance is not ready yet${promoting.error === '' ? '' : `: ${promoting.error}`}`);
   }
 
-  /** @throws Fault if another instance uses one of its addresses, DNS names or exclusive volumes */
+  /** @throws Fault if another instance uses one of its addresses, DNS names or exclusive volumes, or is the original of its data */
   refuseConflicts(instance: InstanceRecord): void {
+    this.store.readNow((view) => refuseOriginalData(view, instance));
     this.store.readNow((view) => checkDevicesAtStart(view, instance, this.runtime));
   }
 }

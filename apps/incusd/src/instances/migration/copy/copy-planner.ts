@@ -32,6 +32,7 @@ import { rescueNics } from './rescue-nics.js';
 import { routesForCopy } from '../../core/own-routes.js';
 import { warnOfSharedRoutes } from '../../core/shared-routes.js';
 import { warnOfLiftedEgress } from '../../core/lifted-egress.js';
+import { markLaterVolumes } from '@incus/db/repositories/admission/deleted-volumes.js';
 
 export interface CopyPlan extends NewInstancePlan {
   readonly source: CopySource;
@@ -74,7 +75,10 @@ export class CopyPlanner {
     // For a refresh, clients send the volatile keys of the source along.
     const given = withTrustedVolatile(project, source.instance.type, { ...copied, ...post.config }, copied);
     const place = { project: project.name, nodeId: source.instance.nodeId, type: source.instance.type };
-    const stored = source.snapshot === undefined ? from.devices : restorableDevices(view, place, from.devices);
+    const stored =
+      source.snapshot === undefined
+        ? from.devices
+        : restorableDevices(view, place, markLaterVolumes(view, source.instance, source.snapshot));
     // Clients send the devices of the source along.
     const changed = Object.entries(post.devices).filter(([device, options]) => !isDeepStrictEqual(options, from.devices[device]));
     const [here, there] = [project.name, source.instance.project].map((one) => effectiveProject(view, one, 'storage.volumes'));

@@ -33,7 +33,7 @@ export interface SetTarget {
   readonly mode: 'new' | 'scratch' | number;
   /** In place: the IDs of the services of its stack, whose volumes go back too. */
   readonly services?: readonly number[];
-  /** It is a second instance of a service, and gets volumes of its own. */
+  /** It is a second instance of a service, or stands beside its original, and gets volumes of its own. */
   readonly isCopy?: boolean;
   /** For a service among others: where those before it have put the parts of the set, by their series. */
   readonly restored?: ReadonlyMap<string, Place> | undefined;
