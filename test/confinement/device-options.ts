@@ -44,6 +44,7 @@ export const DISK_OPTIONS: Readonly<Record<OptionsOf<'DISK_TEXTS'>, Coverage>> =
     'size.state',
     'source.backup',
     'source.create',
+    'source.shared',
     'wwn',
   ]),
 };

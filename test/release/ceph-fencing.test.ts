@@ -91,7 +91,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
 beforeAll(async () => {
   chmodSync(reports, 0o777);
   cluster = await CephMembers.start(3);
-  incus(`profile device add default reports disk source=${reports} path=/reports`);
+  incus(`profile device add default reports disk source=${reports} path=/reports source.shared=true`);
   incus('profile set default cluster.evacuate=migrate');
   incus('config set cluster.offline_threshold=11 cluster.healing_threshold=11');
 });

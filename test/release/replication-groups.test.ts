@@ -130,7 +130,9 @@ test('healing takes the stack, and what the copy lacked becomes a snapshot', asy
 test('no service fails over while one would get an empty directory', async () => {
   const source = join(pair.member('m2').dir, 'uploads');
   ok(`config device add web uploads disk source=${source} path=/uploads source.create=true`);
-  expect(statusOf('web')).toMatch(/AUTOMATIC.*uploads.* does not come along/);
+  expect(statusOf('web')).toMatch(/MANUAL.*uploads.* does not come along/);
+  ok('config device set web uploads source.shared=true');
+  expect(statusOf('web')).toMatch(/AUTOMATIC/);
   mark('rescued');
   ok('replication sync web');
   // The servers share one file system.

@@ -98,6 +98,7 @@ export const DISK_RULES: DeviceRules = {
   'source.backup': safe(optional(isBool)),
   // The start creates nothing outside the paths that `source` may have.
   'source.create': safe(optional(isBool)),
+  'source.shared': safe(optional(isBool)),
   wwn: safe(optional(isWwn)),
 };
 

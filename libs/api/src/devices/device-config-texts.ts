@@ -39,7 +39,14 @@ export const DISK_TEXTS = {
     '`false`',
   ],
   'source.backup': ['Whether backups and the rollbacks of a stack include this path of the host.', 'neither: the status is partial'],
-  'source.create': ['Creates `source` as a directory of the host if it is missing. For containers.', '`false`'],
+  'source.create': [
+    'Creates a missing `source` as a directory of the host, unless the instance has run with it before. For containers.',
+    '`false`',
+  ],
+  'source.shared': [
+    'Declares that this path of the host has the same data on all cluster members, so that healing may start the instance on any.',
+    '`false`',
+  ],
   size: ['Size of the root disk, or of a tmpfs disk.', 'no limit; half of the memory for tmpfs'],
   'initial.*': [
     'Key for the new volume of the root disk. For a tmpfs disk, and for a missing directory in a volume: `initial.uid`, `initial.gid` and `initial.mode`.',

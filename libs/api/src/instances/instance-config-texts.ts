@@ -97,7 +97,7 @@ export const INSTANCE_CONFIG_TEXTS = {
   'replication.interval': ['The age that a replica should not exceed, from `2s` to `24h`.', '`5m`'],
   'replication.max_age': [
     'Healing does not start a replica that lacks the changes of a longer time, such as `15m`. `incus replication failover` still does.',
-    'no limit',
+    '`15m`, or more with a longer interval or healing threshold',
   ],
   'snapshots.schedule': ['Schedule for automatic snapshots: a cron expression, or `@hourly`, `@daily`, `@startup` and so on.', 'never'],
   'snapshots.schedule.stopped': ['Also takes scheduled snapshots while the instance is stopped.', '`false`'],

@@ -8,6 +8,7 @@ import { REPLICATION_INTERVAL, REPLICATION_MAX_AGE, REPLICATION_MEMBERS } from '
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000 };
 const INTERVAL_MS = { min: 2_000, usual: 300_000, max: 86_400_000 };
 const MAX_AGE_MS = { min: 5_000, max: Infinity };
+const SLOW_UPDATE_MS = 300_000;
 const ENTRIES_MAX = 32;
 
 /** Names of members, and of groups with their `@`. Empty: the instance is not replicated. */
@@ -16,8 +17,13 @@ export const replicationEntries = (config: ConfigMap): string[] =>
 
 export const replicationIntervalMs = (config: ConfigMap): number => parseInterval(config[REPLICATION_INTERVAL] ?? '') ?? INTERVAL_MS.usual;
 
-/** How much a failover by healing may lose. */
-export const replicationMaxAgeMs = (config: ConfigMap): number => parseInterval(config[REPLICATION_MAX_AGE] ?? '', MAX_AGE_MS) ?? Infinity;
+/**
+ * How much a failover by healing may lose. By default, a replica may miss one update, and the next may be slow.
+ * @param thresholdMs Of healing. Every replica ages by that much before a failover begins.
+ */
+export const replicationMaxAgeMs = (config: ConfigMap, thresholdMs = 0): number =>
+  parseInterval(config[REPLICATION_MAX_AGE] ?? '', MAX_AGE_MS) ??
+  2 * Math.max(replicationIntervalMs(config), INTERVAL_MS.usual) + Math.max(SLOW_UPDATE_MS, thresholdMs);
 
 export const replicationMaxAgeError: Check = (value) =>
   value === '' || parseInterval(value, MAX_AGE_MS) !== undefined

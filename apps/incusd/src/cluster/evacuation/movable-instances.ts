@@ -44,6 +44,7 @@ import { isKeptReady } from '@incus/api/instances/lifetime.js';
 import { portObstacles } from '../../instances/placement/taken-ports.js';
 import { groupOf, idsOf } from '../../projects/stacks/workload-groups.js';
 import { SlicedRead } from '../../core/sliced-read.js';
+import { isHostDataDisk } from '@incus/api/server/stack.js';
 
 /** Instances as the planners of evacuation, restore and healing look at them. */
 @Injectable()
@@ -217,6 +218,7 @@ function boundDevice(view: View, devices: DevicesMap): string | undefined {
 function canFollow(view: View, device: Readonly<Record<string, string>>): boolean {
   if (isCephfsDisk(device) || (device['type'] === 'disk' && sharedDriverOf(view, device['pool'] ?? '') !== undefined)) return true;
   if (device['type'] === 'none' || isTmpfsDisk(device) || (device['type'] === 'disk' && isFalse(device['attached']))) return true;
+  if (isHostDataDisk(device) && isTrue(device['source.shared'])) return true;
   if (device['type'] === 'disk')
     return device['path'] === '/' || device['source'] === 'cloud-init:config' || device['source'] === 'agent:config';
   return device['type'] === 'nic' && (device['network'] ?? '') !== '';

@@ -37,10 +37,14 @@ const routesWithoutPassword: Uses = ({ config }) =>
 
 const verifiedTargets: Uses = ({ config }) => Object.keys(config).filter((key) => /^ingress\.routes\..+\.backend_(ca|name)$/.test(key));
 
+const sharedPaths: Uses = ({ devices }) =>
+  Object.entries(devices).flatMap(([name, device]) => (device['source.shared'] ? [`source.shared of device ${name}`] : []));
+
 /** Keys, values and device options. Cluster members are not checked against them. */
 export const NEWER_SETTINGS: NewerLists<NewerFeature>['settings'] = [
   [routesWithoutPassword, 27],
   [verifiedTargets, 27],
+  [sharedPaths, 27],
   [key('ipv4.nat.inbound'), 27],
   [key('ipv6.nat.inbound'), 27],
 ];

@@ -5,7 +5,7 @@ import { declareOff, isDeclaredOff } from '@incus/db/repositories/cluster/nodes-
 import { liftFence, putFence, putLease } from '@incus/db/repositories/cluster/nodes-leases.repository.js';
 import { addFinalMark, beginShutdown } from '@incus/db/repositories/cluster/nodes-shutdowns.repository.js';
 import { nodesNow } from '@incus/db/repositories/cluster/nodes.repository.js';
-import { getInstance, patchInstanceConfig } from '@incus/db/repositories/instances/instances.repository.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { commitCopy, findReplica, type ReplicaRecord } from '@incus/db/repositories/replication/replicas.repository.js';
 import { copiedPart, planReplication, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
 import { writeServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
@@ -130,7 +130,6 @@ test.each([
   jest.spyOn(clock, 'nowMs').mockImplementation(() => wallMs);
   await store.transaction(async (tx) => {
     putLease(tx, ids.a, leaseMs);
-    patchInstanceConfig(tx, planOf(tx).instance.id, { 'replication.max_age': '15m' });
   });
   isServing = true;
   presence = { phase: 'serving' };

@@ -22,7 +22,7 @@ const OUTAGE_MS = 5_000;
 /** The recorded time is corrected if it is off by more, as after a second outage or a change of the key. */
 const SHOWN_ERROR_MS = 5_000;
 /** Up to this much of a power cut counts towards `replication.max_age`. The leader writes twice in that time. */
-const AHEAD_MS = { min: 10_000, max: 300_000 };
+const AHEAD_MS = { min: 10_000, max: 90_000 };
 
 const shortestMaxAgeNow = remembered(shortestMaxAgeMs);
 

@@ -17,6 +17,9 @@ import type { Labelled, Layout } from '@incus/scheduler/layout.js';
 import { portObstacles } from '../../instances/placement/taken-ports.js';
 import { whyOwnerIsAwaited } from './absent-owner.js';
 import { leaseEndedByMs } from '@incus/db/repositories/cluster/nodes-renewals.repository.js';
+import { readSettings } from '@incus/db/repositories/server/server-config.repository.js';
+import { sharedFact } from '@incus/db/store/shared-facts.js';
+import { healingThresholdMs } from './terms.js';
 
 /** The members whose complete copy is still wanted, newest copy first. */
 export const holdersOf = (plan: ReplicationPlan): NodeRecord[] =>
@@ -57,6 +60,11 @@ export function exposureOf(view: View, plan: ReplicationPlan, nodeId: number, lo
 export const lossMs = (exposures: readonly Exposure[], lostAtMs: number): number =>
   Math.max(0, ...exposures.map(({ fromMs, untilMs }) => Math.min(lostAtMs, untilMs) - fromMs));
 
+const thresholdOf = sharedFact((view: View) => healingThresholdMs(readSettings(view)));
+
+export const maxAgeMsOf = (view: View, { instance }: ReplicationPlan): number =>
+  replicationMaxAgeMs(instance.expandedConfig, thresholdOf(view));
+
 /** Why healing must not start the copy on a member without asking. */
 export function needsConsent(
   view: View,
@@ -68,7 +76,7 @@ export function needsConsent(
   const { instance } = plan;
   const awaited = whyOwnerIsAwaited(view, instance, fullySentCopies(plan).find((one) => one.nodeId === nodeId)?.mark ?? '');
   const exposures = carriersOf(plan, group).map((one) => exposureOf(view, one, nodeId, lostAtMs));
-  const isOld = lossMs(exposures, lostAtMs) > replicationMaxAgeMs(instance.expandedConfig);
+  const isOld = lossMs(exposures, lostAtMs) > maxAgeMsOf(view, plan);
   return isOld ? `its replica is older than ${REPLICATION_MAX_AGE}` : awaited;
 }
 

@@ -21,6 +21,7 @@ import { PlacementFacts } from '../../instances/core/placement-facts.js';
 import { describeReplication } from '../replication/core/replication-status.js';
 import { Failovers } from './failovers.js';
 import { isStoppedInVain } from './lease-exemptions.reconciler.js';
+import { patchServerConfig } from '@incus/db/repositories/server/server-config.repository.js';
 
 const directory = makeMemoryFolder('incus-ts-groups-');
 const ROLLED_BACK = new Error('rolled back');
@@ -100,6 +101,29 @@ scenario('a stopped service goes along only if it can', async (tx) => {
   expect(outcome(tx, 'healing')).toBe('db, web to b');
   expect(outcome(tx, 'healing', 'It lacks a device')).toBe('db to b');
 });
+
+scenario('healing starts no old replica, and allows for a long interval or threshold', async (tx) => {
+  await add(tx, 'db', 'b', ROOT);
+  copy(tx, 'web');
+  copy(tx, 'db', new Date(Date.parse(AT) - 16 * 60_000).toISOString());
+  expect(() => outcome(tx, 'healing')).toThrow('older than replication.max_age');
+  expect(outcome(tx, 'hand')).toBe('db, web to b');
+  configure(tx, 'db', { 'replication.interval': '10m' });
+  expect(outcome(tx, 'healing')).toBe('db, web to b');
+  configure(tx, 'db', { 'replication.interval': '' });
+  patchServerConfig(tx, { 'cluster.healing_threshold': '900' });
+  expect(outcome(tx, 'healing')).toBe('db, web to b');
+});
+
+for (const isShared of [false, true])
+  scenario(`healing takes a host path only if it is declared shared: ${isShared}`, async (tx) => {
+    const conf = { type: 'disk', source: '/srv/conf', path: '/conf', readonly: 'true', 'source.shared': String(isShared) };
+    await add(tx, 'db', 'b', { ...ROOT, conf });
+    for (const name of ['db', 'web']) copy(tx, name);
+    expect(outcome(tx, 'hand')).toBe('db, web to b');
+    if (isShared) expect(outcome(tx, 'healing')).toBe('db, web to b');
+    else expect(() => outcome(tx, 'healing')).toThrow('source.shared=true');
+  });
 
 scenario('a running service without a copy blocks healing, and stays in a failover by hand', async (tx) => {
   await add(tx, 'db', 'b', ROOT);

@@ -9,7 +9,7 @@ import {
 } from '@incus/db/repositories/replication/replication-plans.js';
 import type { View } from '@incus/db/store/store.types.js';
 import { replicationEntries } from '@incus/api/instances/replication-config.js';
-import { isFalse, quote } from '@incus/api/values/go-text.js';
+import { isFalse, isTrue, quote } from '@incus/api/values/go-text.js';
 import { isHostDataDisk } from '@incus/api/server/stack.js';
 import { isSharedPool } from '@incus/drivers/storage/registry.js';
 import { groupOf, idsOf } from '../../projects/stacks/workload-groups.js';
@@ -93,7 +93,7 @@ export function stayingIn(group: FailoverGroup): InstanceRecord | undefined {
 /** What a failover of this instance does not bring to the other member. @param goes Whether an instance fails over. */
 export function leftBehind(view: View, instance: InstanceRecord, goes: (id: number) => boolean): string[] {
   const paths = mountsOf(view, instance)
-    .filter(({ disk, isWritable }) => isWritable && isHostDataDisk(disk) && !isFalse(disk['attached']))
+    .filter(({ disk, isWritable }) => isWritable && isHostDataDisk(disk) && !isFalse(disk['attached']) && !isTrue(disk['source.shared']))
     .map(({ device, disk }) => `The host path ${quote(disk['source'] ?? '')} of disk ${quote(device)} does not come along`);
   const others = groupOf(view, instance)
     .filter(({ id }) => !goes(id))

@@ -31,6 +31,8 @@ import { basisOf, type PlanBasis } from './plan-basis.js';
 import { HEALS_STALLED_POOLS, stalledPoolOf } from './stalled-pools.js';
 import { sharedFact } from '@incus/db/store/shared-facts.js';
 import { KEPT_SLICE, SlicedRead } from '../../core/sliced-read.js';
+import { NO_WATCHDOG, usesSan } from './san-watchdog.js';
+import { unsharedPathOf } from './unshared-paths.js';
 
 /** Why a failover is not automatic, or waits. `status/gap-remedies.ts` has the actions for each. */
 export type FailoverGap =
@@ -145,7 +147,7 @@ export class FailoverPlans {
           volumeIds: plan.volumes.map(({ id }) => id),
           outlook: { ...outlook, proven_at: findFailover(view, plan.instance.id)?.at ?? null },
           exposures: outlook.member === '' ? undefined : found.exposures,
-          basis: fence === undefined ? basisOf(plan, group, common === undefined ? obstacleOn : undefined, lostAtMs) : undefined,
+          basis: fence === undefined ? basisOf(view, plan, group, common === undefined ? obstacleOn : undefined, lostAtMs) : undefined,
         };
       });
     };
@@ -280,13 +282,14 @@ export class FailoverPlans {
     const target = typeof unasked === 'string' ? choose(plan, undefined) : unasked;
     if (typeof target === 'string') return { outlook: noFailover('blocked', 'no-target', target) };
     const exposures = carriersOf(plan, group).map((one) => exposureOf(view, one, target.id, lostAtMs));
-    const gap: FailoverGap = staying === undefined ? 'needs-consent' : 'stays-on-member';
+    const unshared = unsharedPathOf(plan.instance);
+    const gap: FailoverGap = staying === undefined && unshared === undefined ? 'needs-consent' : 'stays-on-member';
     const outlook: FailoverProtection = {
       ...(typeof unasked === 'string' && { x_code: gap }),
       status: typeof unasked === 'string' ? 'manual' : 'automatic',
       member: target.name,
       loses_seconds: lostSecondsAt(exposures, lostAtMs),
-      reason: typeof unasked === 'string' ? (needsConsent(view, plan, target.id, lostAtMs, group) ?? unasked) : '',
+      reason: typeof unasked === 'string' ? (unshared ?? needsConsent(view, plan, target.id, lostAtMs, group) ?? unasked) : '',
       proven_at: null,
     };
     return { outlook, exposures };
@@ -319,6 +322,7 @@ function ofShared(
   if (!mayLeaveMember(view, instance)) return noFailover('none', 'stays-on-member', reason || 'Its configuration keeps it on its member');
   if (common !== undefined) return common;
   if (member === undefined) return noFailover('blocked', 'no-target', reason);
-  if (isExempt(view, instance.id, instance.nodeId)) return noFailover('blocked', 'lease-exempt', EXEMPT);
+  if (isExempt(view, instance.id, instance.nodeId))
+    return noFailover('blocked', 'lease-exempt', usesSan(view, instance) ? NO_WATCHDOG : EXEMPT);
   return { status: 'automatic', member, loses_seconds: 0, reason: '', proven_at: null };
 }

@@ -48,6 +48,7 @@ import {
 import { isHealable } from './healable-groups.js';
 import { leadersOf, requiredByHand, requiredByHealing, withSharers } from './required-instances.js';
 import { recordFailoverEnd } from '../../instances/ends/failover-ends.js';
+import { unsharedPathOf } from './unshared-paths.js';
 
 /** Healing plans so many instances ahead, and asks each target once about them. */
 const PLANNED_AHEAD = 50;
@@ -254,6 +255,7 @@ export class Failovers {
       (isLost ? failoverObstacle : volumeObstacle)(view, plan, node.id, idsOf(instancesOf(group))) ??
       (isLost && isExempt(view, id, nodeId) ? EXEMPT : undefined) ??
       choice.obstacleOn(node.id, id) ??
+      (unaskedAtMs === undefined ? undefined : unsharedPathOf(plan.instance)) ??
       (unaskedAtMs === undefined || plan.volumes.length === 0 ? undefined : needsConsent(view, plan, node.id, unaskedAtMs, group))
     );
   }

@@ -20,9 +20,13 @@ import { holdersOf } from './copy-holders.js';
 import { volumesAllow, withSharers } from './required-instances.js';
 import { failoverGroupOf } from './failover-groups.js';
 import { awaitsCopyOfSharer, isChangingRoles } from '../replication/core/awaited-copies.js';
+import { sanlockHasWatchdog } from '@incus/drivers/storage/lvmcluster/lvmcluster.driver.js';
+import { aligned, Loop } from '../../core/loop.js';
+import { sanPools, usesSan } from './san-watchdog.js';
 
 const PAUSE_MS = 200;
 const RETRY_MS = 5_000;
+const WATCHDOG_CHECK_MS = 10_000;
 
 /** Whether a commit may have given this member a lease, or taken it. */
 const concernsLeases = (commit: Commit): boolean => isSchemaStep(commit) || commit.changes.some(({ table }) => table.startsWith('nodes'));
@@ -48,18 +52,31 @@ function isLeasedInVain(view: View, instance: InstanceRecord): boolean {
 }
 
 /** @returns Undefined for an instance that no lease covers, and that has no exemption. */
-function exemptionOf(view: View, instance: InstanceRecord): { readonly isWanted: boolean; readonly hasRow: boolean } | undefined {
+function exemptionOf(
+  view: View,
+  instance: InstanceRecord,
+  isUnsafe: boolean,
+): { readonly isWanted: boolean; readonly hasRow: boolean } | undefined {
   const hasRow = isExempt(view, instance.id, instance.nodeId);
   const mayFailOver = isReplicated(view, instance) || !hasLocalRoot(view, instance);
-  return hasRow || mayFailOver ? { isWanted: isLeasedInVain(view, instance), hasRow } : undefined;
+  return hasRow || mayFailOver ? { isWanted: isUnsafe || isLeasedInVain(view, instance), hasRow } : undefined;
 }
 
-/** Keeps the fence from stopping instances that no other member could start. Without healing it does nothing. */
+/**
+ * Keeps the fence from stopping instances that no other member could start, and healing from taking those on a SAN without a watchdog.
+ * Without healing it does nothing.
+ */
 @Injectable()
 export class LeaseExemptionsReconciler {
   private readonly underway = new Map<number, Promise<void>>();
   private exemptions: Followed | undefined;
   private unwatch: (() => void) | undefined;
+  private lacksWatchdog = false;
+  hasWatchdog = sanlockHasWatchdog;
+  readonly watchdogChecks = new Loop(
+    () => this.checkWatchdog(),
+    (err) => this.log.warn({ err }, 'could not ask sanlock about its watchdog'),
+  );
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -69,7 +86,8 @@ export class LeaseExemptionsReconciler {
     @Log private readonly log: Log,
   ) {}
 
-  start(): void {
+  async start(): Promise<void> {
+    await this.watchdogChecks.now();
     const look = (): void => this.followIfNeeded();
     this.unwatch = this.store.watch((commit) => void (concernsLeases(commit) && look()), { onGap: look });
     look();
@@ -77,6 +95,7 @@ export class LeaseExemptionsReconciler {
 
   async stop(): Promise<void> {
     this.unwatch?.();
+    await this.watchdogChecks.stop();
     this.endFollowing();
     await Promise.all(this.underway.values());
   }
@@ -89,16 +108,32 @@ export class LeaseExemptionsReconciler {
   private followIfNeeded(): void {
     if (!this.isNeeded) return this.endFollowing();
     if (this.exemptions !== undefined) return;
+    this.watchdogChecks.every(aligned(WATCHDOG_CHECK_MS));
     this.exemptions = this.instances.follow({
       name: 'lease exemption',
-      derive: exemptionOf,
+      derive: (view, instance) => exemptionOf(view, instance, this.isUnsafe(view, instance)),
       apply: (results) => results.forEach((result, id) => this.reconcile(id, result?.isWanted === true)),
     });
     // Some may have left this member while its daemon was away.
     for (const id of this.store.readNow((view) => exemptInstances(view, this.thisMember.id))) this.exemptions.again(id);
   }
 
+  private async checkWatchdog(): Promise<void> {
+    if (this.store.readNow((view) => sanPools(view, this.thisMember.id)).length === 0) return;
+    const hasWatchdog = await this.hasWatchdog();
+    if (hasWatchdog === undefined || this.lacksWatchdog === !hasWatchdog) return;
+    this.lacksWatchdog = !hasWatchdog;
+    if (this.exemptions === undefined) return;
+    this.endFollowing();
+    this.followIfNeeded();
+  }
+
+  private isUnsafe(view: View, instance: InstanceRecord | undefined): boolean {
+    return this.lacksWatchdog && instance?.nodeId === this.thisMember.id && usesSan(view, instance);
+  }
+
   private endFollowing(): void {
+    this.watchdogChecks.cancel();
     this.exemptions?.end();
     this.exemptions = undefined;
   }
@@ -106,7 +141,8 @@ export class LeaseExemptionsReconciler {
   /** Side by side, because each waits for the lock of its instance. */
   private reconcile(id: number, wanted: boolean): void {
     if (this.underway.has(id) || this.leases.isAs(id, wanted)) return;
-    const isWanted = (): boolean => this.store.readNow((view) => isStoppedInVain(view, id, this.thisMember.id));
+    const isWanted = (): boolean =>
+      this.store.readNow((view) => this.isUnsafe(view, findInstanceById(view, id)) || isStoppedInVain(view, id, this.thisMember.id));
     this.underway.set(id, this.track(id, wanted ? this.leases.exempt(id, isWanted) : this.leases.endExemption(id)));
   }
 

@@ -1,7 +1,7 @@
 /** What a planned failover depends on, beside the database and the state of the members. */
-import { replicationMaxAgeMs } from '@incus/api/instances/replication-config.js';
+import type { View } from '@incus/db/store/store.js';
 import { completeCopies, type ReplicationPlan } from '@incus/db/repositories/replication/replication-plans.js';
-import { holdersOf } from './copy-holders.js';
+import { holdersOf, maxAgeMsOf } from './copy-holders.js';
 import type { FailoverGroup } from './failover-groups.js';
 import { type ObstacleLookup, type Question, questionAbout } from './target-obstacles.js';
 
@@ -15,10 +15,16 @@ export interface PlanBasis {
 }
 
 /** @param obstacleOn Undefined: no member was asked. */
-export function basisOf(plan: ReplicationPlan, group: FailoverGroup, obstacleOn: ObstacleLookup | undefined, nowMs: number): PlanBasis {
+export function basisOf(
+  view: View,
+  plan: ReplicationPlan,
+  group: FailoverGroup,
+  obstacleOn: ObstacleLookup | undefined,
+  nowMs: number,
+): PlanBasis {
   const { instance } = plan;
   const takenMs = group.flatMap(completeCopies).map(({ takenAt }) => Date.parse(takenAt));
-  const maxAgeMs = replicationMaxAgeMs(instance.expandedConfig);
+  const maxAgeMs = maxAgeMsOf(view, plan);
   // A time in the future counts as unknown until it is near.
   const hasFutureCopy = takenMs.some((ms) => ms > nowMs);
   return {

@@ -22,6 +22,7 @@ import type { Attempt } from './failovers.js';
 import { SlicedRead } from '../../core/sliced-read.js';
 import { clock } from '../../core/clock.js';
 import { recordFailoverEnd } from '../../instances/ends/failover-ends.js';
+import { unsharedPathOf } from './unshared-paths.js';
 
 /** The member that healing gives the instance to. Undefined: it stays. */
 export const targetOf = ({ steps }: InstancePlan): string | undefined => steps.find((step) => step.kind === 'move')?.to;
@@ -86,6 +87,8 @@ export class SharedFailovers {
     const confirmed = ({ plan, instance, targets: [target], partner }: (typeof arrivals)[number], group: typeof arrivals): InstancePlan => {
       if (target === undefined) return { ...plan, reason: refusals.reasonOf(plan.instance) ?? plan.reason };
       if (partner !== undefined) return stranded(plan, `It fails over only together with ${shownTo(instance, partner)}, which stays`);
+      const unshared = unsharedPathOf(instance);
+      if (unshared !== undefined) return stranded(plan, unshared);
       const obstacle = obstacleOn(target.id, plan.instance.id);
       if (obstacle === undefined) return plan;
       const reason = `Member ${quote(target.name)}: ${obstacle}`;

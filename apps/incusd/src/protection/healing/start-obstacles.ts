@@ -21,12 +21,12 @@ import { VolumeTrees } from '../replication/core/volume-trees.js';
 import { PoolMounts } from '../../storage/pools/pool-mounts.js';
 import { StoreOf } from '../../core/store.port.js';
 import { SLICE, SlicedRead, slicesOf } from '../../core/sliced-read.js';
+import { KnownPaths } from '../../instances/lifecycle/start/known-paths.js';
 
-const DATA_ADVICE = 'Put its data there, use a volume, or set source.backup=false to start with an empty directory';
+const DATA_ADVICE = 'Put its data there, or use a volume';
 
-/** A start would create its directory empty, and the user has not said that its content may be lost. */
-const needsContent = (disk: ConfigMap): boolean =>
-  isHostDataDisk(disk) && isTrue(disk['source.create']) && !isFalse(disk['source.backup']) && !isFalse(disk['attached']);
+/** A start would create its directory empty. */
+const needsContent = (disk: ConfigMap): boolean => isHostDataDisk(disk) && isTrue(disk['source.create']) && !isFalse(disk['attached']);
 
 export const createsDirectories = ({ expandedDevices }: InstanceRecord): boolean => Object.values(expandedDevices).some(needsContent);
 
@@ -60,6 +60,7 @@ export class StartObstacles {
     @ThisMemberOf private readonly thisMember: ThisMember,
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(DriverFactsService) private readonly drivers: DriverFactsService,
+    @Inject(KnownPaths) private readonly paths: KnownPaths,
   ) {}
 
   /** @param onlyData Only directories that a start would create empty count. @returns By ID, for the instances that would not start. */
@@ -78,7 +79,7 @@ export class StartObstacles {
   private async obstacleOf(read: SlicedRead, instance: InstanceRecord): Promise<string | undefined> {
     for (const { type, pool } of Object.values(instance.expandedDevices)) if (type === 'disk' && pool) this.mounts.usable(pool);
     await this.drivers.requireType(instance.type);
-    return (await this.missingPath(instance, false)) ?? this.missingTree(read, instance);
+    return (await this.missingPath(instance, false)) ?? (await this.paths.whyMissing(instance)) ?? this.missingTree(read, instance);
   }
 
   private async missingPath({ project, expandedDevices }: InstanceRecord, onlyData: boolean): Promise<string | undefined> {

@@ -13,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => slice.dispose());
 
-test('a missing path of the host blocks a failover unless it is excluded, and the status hides it from tenants', async () => {
+test('a missing path of the host blocks a failover, and the status hides it from tenants', async () => {
   const created = { type: 'disk', path: '/data', source: '/srv/incus-has-no-such-directory', 'source.create': 'true' };
   const devices = {
     absent: { type: 'unix-char', source: '/dev/incus-has-no-such-device' },
@@ -32,9 +32,9 @@ test('a missing path of the host blocks a failover unless it is excluded, and th
     const obstacles = await slice.get(TargetObstacles).on(node, instances, asker);
     return instances.flatMap(({ id, name }) => (id in obstacles ? name : [])).sort();
   };
-  expect(await blockedFor('status')).toEqual(['absent', 'created', 'optional']);
+  expect(await blockedFor('status')).toEqual(['absent', 'created', 'excluded', 'optional']);
   expect(await blockedFor('healing')).toEqual(await blockedFor('status'));
-  expect(await blockedFor('user')).toEqual(['created', 'optional']);
+  expect(await blockedFor('user')).toEqual(['created', 'excluded', 'optional']);
   expect(await blockedFor('tenant')).toEqual([]);
 });
 

@@ -29,6 +29,7 @@ import { stackNameOf } from '../../projects/stacks/stack-services.js';
 import { CopyPlaces } from './copy-places.js';
 import { IntervalChoice } from './interval-choice.js';
 import { staysWithMember } from '../../instances/core/stays-with-member.js';
+import { unsharedPathOf } from '../healing/unshared-paths.js';
 
 const namesOf = (nodes: readonly NodeRecord[]): string => nodes.map(({ name }) => quote(name)).join(', ');
 
@@ -87,6 +88,8 @@ export class CopyPlanner {
     const { expandedConfig: config } = instance;
     const name = quote(instance.name);
     if (staysWithMember(instance)) throw invalid(`cluster.evacuate=${config['cluster.evacuate']} keeps it on its member. Unset that key`);
+    const unshared = unsharedPathOf(instance);
+    if (unshared !== undefined) throw invalid(unshared);
     const plan = this.store.readNow((view) => planReplication(view, instance, isSharedPool));
     if (plan.volumes.length === 0) {
       if (!this.store.readNow((view) => mayLeaveMember(view, instance))) throw invalid('A local volume or device keeps it on its member');

@@ -1,9 +1,9 @@
 /**
  * A time before which a member last renewed its lease. The leader keeps it in the near future, so after a power cut of the site it says
- * when that began. There are rows only while `replication.max_age` is in use.
+ * when that began. There are rows only while replication is in use.
  */
 import { POLICY_TABLE } from '../stacks/stack-policy.repository.js';
-import { REPLICATION_MAX_AGE } from '@incus/api/instances/replication.js';
+import { REPLICATION_MAX_AGE, REPLICATION_MEMBERS } from '@incus/api/instances/replication.js';
 import { replicationMaxAgeMs } from '@incus/api/instances/replication-config.js';
 import type { Tx, View } from '../../store/store.js';
 import { findLeaseMs } from './nodes-leases.repository.js';
@@ -25,11 +25,15 @@ export function leaseEndedByMs(view: View, nodeId: number, copiedMs: number): nu
   return limitMs < copiedMs ? Infinity : limitMs + (findLeaseMs(view, nodeId) ?? Infinity);
 }
 
-/** Of all instances, stacks and profiles. Infinite if none has the key. */
+/** Of all instances, stacks and profiles. The shortest default stands for those without the key. Infinite if nothing is replicated. */
 export function shortestMaxAgeMs(view: View): number {
   const tables = ['instances_config', 'profiles_config', POLICY_TABLE];
   const rows = tables.flatMap((table) =>
-    view.all<{ value: string }>(`SELECT DISTINCT value FROM ${table} WHERE key = ?`, REPLICATION_MAX_AGE),
+    view.all<{ key: string; value: string }>(
+      `SELECT DISTINCT key, value FROM ${table} WHERE key IN (?, ?)`,
+      REPLICATION_MAX_AGE,
+      REPLICATION_MEMBERS,
+    ),
   );
-  return Math.min(...rows.map(({ value }) => replicationMaxAgeMs({ [REPLICATION_MAX_AGE]: value })));
+  return Math.min(...rows.map(({ key, value }) => replicationMaxAgeMs({ [key]: value })));
 }

@@ -8,6 +8,7 @@ import { TreeCopier } from '../trees/tree-copy.js';
 import { LvmClusterBackEnd } from './lvmcluster-back-end.js';
 import { LVMCLUSTER_POOL_KEYS, LVMCLUSTER_VOLUME_KEYS } from './lvmcluster-keys.js';
 import { onExisting } from '../config/pool-sources.js';
+import { ifInstalled } from '../../host/files/if-present.js';
 
 const TOOLS = ['lvm', 'lvmlockctl', 'sanlock'];
 
@@ -39,13 +40,19 @@ export const LVMCLUSTER: StorageDriverDefinition = {
 export const lvmClusterDriver = (version: string, options: DriverOptions): TreeDriver =>
   new TreeDriver(LVMCLUSTER, new LvmClusterBackEnd(version, new TreeCopier(options.copier), options.onProblem), options);
 
-/** Debian starts sanlock without a watchdog. */
+/** Debian starts sanlock without a watchdog. @returns Undefined if sanlock does not answer. */
+export async function sanlockHasWatchdog(): Promise<boolean | undefined> {
+  const status = await ifInstalled(run(['sanlock', 'client', 'status', '-D'], { timeoutMs: 10_000 }));
+  const watchdog = /use_watchdog=(\d)/.exec(status?.stdout ?? '')?.[1];
+  return watchdog === undefined ? undefined : watchdog !== '0';
+}
+
 async function probeWatchdog(): Promise<Outcome> {
-  const watchdog = /use_watchdog=(\d)/.exec((await run(['sanlock', 'client', 'status', '-D'], { timeoutMs: 10_000 })).stdout)?.[1];
+  const watchdog = await sanlockHasWatchdog();
   if (watchdog === undefined) return failure('sanlock does not answer', 'Run "systemctl enable --now wdmd sanlock lvmlockd lvmlocks"');
-  if (watchdog !== '0') return ok('uses a watchdog');
+  if (watchdog) return ok('uses a watchdog');
   return warning(
-    'sanlock runs without a watchdog, so this server can still write to a volume after its lock has expired',
+    'sanlock runs without a watchdog, so this server can still write to a volume after its lock has expired, and healing leaves its instances',
     'Remove "-w 0" from /etc/default/sanlock, enable wdmd, and reboot',
   );
 }

@@ -247,6 +247,7 @@ export const DEVICE_LABELS: Labels = {
   source: 'Source',
   'source.backup': 'Include in backups',
   'source.create': 'Create the directory',
+  'source.shared': 'Same data on all members',
   uid: 'Owner',
   vendorid: 'Vendor ID',
   vlan: 'VLAN',
