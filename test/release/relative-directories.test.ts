@@ -62,10 +62,27 @@ test('a remote client fills volumes once, and a failed copy does not count', () 
   expect(sh('blog-app', 'busybox stat -c %u:%g:%a /data/private /cache /new')).toBe('70:71:700\n0:0:755\n0:0:755');
   expect(sh('blog-app', 'echo 1 >/new/a; echo 2 >>/app.conf; cat /data/link /data/new/a /app.conf')).toBe('seed1\nconf2');
   writeFileSync(join(directory, 'data/db/rows'), 'edit');
-  expect(run(`apply -f ${directory} --dry-run`)).toMatchObject({ status: 0, stderr: expect.stringMatching(/data has changed since/) });
+  expect(run(`apply -f ${directory} --dry-run`)).toMatchObject({ status: 1, stderr: expect.stringMatching(/data has changed since/) });
   ok('stack down blog');
   ok('stack up blog --yes');
   expect(sh('blog-app', 'cat /data/link /app.conf')).toBe('seedconf2');
+});
+
+test('a remote client sends an edited read-only directory, unless the volume has other changes', () => {
+  const directory = project('site', ['./conf:/conf:ro'], { 'conf/app.ini': 'open', 'conf/old/file': '', 'conf/swap': '' });
+  const at = (path: string): string => join(directory, 'conf', path);
+  symlinkSync('app.ini', at('link'));
+  ok(`apply far: -f ${directory}`);
+  for (const path of ['old', 'swap']) rmSync(at(path), { recursive: true });
+  project('site', ['./conf:/conf:ro'], { 'conf/app.ini': 'shut', 'conf/swap/new': '!' });
+  expect(run(`apply far: -f ${directory} --dry-run`).status).toBe(2);
+  ok(`apply far: -f ${directory}`);
+  expect(sh('site-app', 'cd /conf; echo *; cat link swap/new')).toBe('app.ini link swap\nshut!');
+  expect(ok(`apply far: -f ${directory} --dry-run`)).toMatch(/^No changes/);
+  ok(`storage volume file push ${at('app.ini')} pool site_path-conf/pushed`);
+  writeFileSync(at('app.ini'), 'ajar');
+  expect(run(`apply far: -f ${directory}`).stderr).toContain('the volume has changes');
+  expect(sh('site-app', 'cat /conf/pushed')).toBe('shut');
 });
 
 test('a local bind stays one with its choice, until it is converted', () => {
@@ -80,7 +97,9 @@ test('a local bind stays one with its choice, until it is converted', () => {
   expect(sh('shop-app', 'grep /data /proc/1/mountinfo') + ok('list shop-app -f csv -c p')).toBe(before);
   ok('config device set shop-app disk-data source.backup=false');
   ok('stack down shop');
-  ok(`apply far: -f ${project('other/shop', ['./data:/data'])}`);
+  const other = project('other/shop', ['./data:/data']);
+  expect(run(`apply far: -f ${other}`).stderr).toContain(`was applied from ${directory}`);
+  ok(`apply far: -f ${other} --stack shop`);
   expect([option('source'), option('source.backup')]).toEqual([join(directory, 'data'), 'false']);
 
   const mend = breakCopyOf(join(directory, 'data'));
@@ -94,8 +113,8 @@ test('a local bind stays one with its choice, until it is converted', () => {
   ok('stack convert shop ./data --yes');
   expect(sh('shop-app', 'echo 2 >>/data/rows; cat /data/rows')).toBe('seed1\n2');
   expect(readFileSync(join(directory, 'data/rows'), 'utf8')).toBe('seed1\n');
-  expect(ok(`apply -f ${directory} --dry-run`)).toMatch(/^No changes/);
+  expect(ok(`apply -f ${directory} --stack shop --dry-run`)).toMatch(/^No changes/);
   ok('stack rollback shop --yes');
-  ok(`apply -f ${directory}`);
+  ok(`apply -f ${directory} --stack shop`);
   expect(option('source')).toBe(join(directory, 'data'));
 });

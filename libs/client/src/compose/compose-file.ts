@@ -38,6 +38,7 @@ export async function readCompose(
   // Documents in the same directory are a different set, which pruning this one must leave alone.
   return {
     set: STACK_SET_PREFIX + name,
+    isNamedAfterDirectory: project.givenName === '',
     described,
     source,
     protection: protectionOf(project.root, name),

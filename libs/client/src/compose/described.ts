@@ -15,6 +15,12 @@ export interface VolumeFill {
   readonly isRetry: boolean;
 }
 
+/** A read-only path that has changed since it was copied. The client sends it again. */
+export interface VolumeUpdate extends Pick<VolumeFill, 'source' | 'target'> {
+  readonly digest: string;
+  readonly formerDigest: string;
+}
+
 /** A route that a service gets only if the user accepts it. */
 export interface RouteOffer extends RouteSpec {
   /** Such as `Traefik router "web"`. */
@@ -30,12 +36,15 @@ export interface Described {
   readonly object: ApplyObject;
   readonly origin: YamlValue;
   readonly fill?: VolumeFill | undefined;
+  readonly update?: VolumeUpdate | undefined;
   readonly offers?: readonly RouteOffer[] | undefined;
 }
 
 export interface Input {
   /** Empty: the input has no single name. */
   readonly set: string;
+  /** No flag, variable or file has named the stack. */
+  readonly isNamedAfterDirectory?: boolean;
   readonly described: readonly Described[];
   /** The files of a stack, for the server to keep. */
   readonly source?: StackSource;

@@ -16,6 +16,7 @@ import { type CopyGuard, fillVolumes } from './compose/volume-fills.js';
 import { type UpdateChoices, updateFields } from './update-flags.js';
 import { type BuildChoices, deleteFormerBuilds, withBuiltImages } from './build/service-builds.js';
 import { printOffers, printUrls, refusalOf, warnOfProxyOff } from './route-report.js';
+import { updateVolumes } from './compose/volume-updates.js';
 
 /** The exit code of a dry run that found something to change. */
 const DRIFT = 2;
@@ -79,6 +80,7 @@ export async function applyInput(
   };
   const stopped = await flags.beforeFill?.(plan);
   await fillVolumes(cli, client, described, makePlan, flags.guardCopy);
+  await updateVolumes(cli, client, described);
   // Also without changes: a different run may be under way, and images may be newer.
   await runOnSet(cli, client, { method: 'POST', url: '/1.0/x-apply', body: { ...post, ...files, discard, stopped } });
   if (serviceCount(input) > 0) await closeDroppedPorts(cli, client, input, { isDryRun: false });
@@ -143,8 +145,10 @@ const compact = (object: ApplyObject): Partial<ApplyObject> =>
   );
 
 function report(plan: ApplyPlan, described: Input['described'], isStack: boolean): void {
-  for (const { object, fill } of described)
-    if (fill !== undefined) printErrorLine(`Note: ${applyTitle(object)}: It is filled once from ${fill.source}`);
+  for (const { object, fill, update } of described) {
+    if (fill !== undefined) printErrorLine(`Note: ${applyTitle(object)}: It is filled from ${fill.source}`);
+    if (update !== undefined) printErrorLine(`Note: ${applyTitle(object)}: It gets the changes of ${update.source}`);
+  }
   for (const note of plan.notes) printErrorLine(`Note: ${applyTitle(note)}: ${note.message}`);
   print(planText(plan, isStack));
   printOffers(described);

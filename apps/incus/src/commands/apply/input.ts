@@ -12,6 +12,7 @@ import { composeServer } from './compose/server-facts.js';
 import { describedBy } from './documents.js';
 import { imageSources, type SourceOf } from './image-sources.js';
 import { COMPOSE_FILES, readDocuments } from './input-files.js';
+import { requireSameDirectory } from './compose/stack-directory.js';
 
 export interface Destination {
   readonly cli: Cli;
@@ -44,12 +45,14 @@ export async function readInput({ cli, client, remote }: Destination, paths: rea
         `${path} has several YAML files, and no compose.yaml. Name the Compose files with -f, in the order in which they override each other`,
       );
     const directory = resolve(existsSync(file) ? dirname(file) : '.');
-    return readCompose(
+    const input = await readCompose(
       sources,
       { directory, name: set, profiles, environmentFiles, services: options.services },
       localFiles(),
       await composeServer(cli, client, remote),
     );
+    await requireSameDirectory(client, input);
+    return input;
   }
   if (profiles.length + environmentFiles.length > 0) throw new Error('--profile and --env-file are only for Compose files');
   const sourceOf = imageSources(cli, client, remote);

@@ -78,7 +78,9 @@ function isPresent({ services, volumes, networks }: Stack, { kind, name, pool }:
 /** Starts what is stopped, and creates what is missing. It updates nothing, and leaves the standard output to the command. */
 async function provide({ client, input, stack, choices }: StackFiles, needed: readonly Described[]): Promise<void> {
   const silent = { quiet: true, exitCode: 0 };
-  const missing = needed.filter(({ object, fill }) => stack === undefined || fill !== undefined || !isPresent(stack, object));
+  const missing = needed.filter(
+    ({ object, fill, update }) => stack === undefined || (fill ?? update) !== undefined || !isPresent(stack, object),
+  );
   const names = needed.filter(({ object }) => object.kind === 'instance').map(serviceName);
   const stopped = (stack?.services ?? []).filter(({ name, status }) => names.includes(name) && ['Stopped', 'Failed'].includes(status));
   if (stack !== undefined && stopped.length > 0) {

@@ -1,7 +1,7 @@
 /** Rewrites the short forms of a file to the long ones, so that files can be merged and each key has one form. */
 import { quote } from '@incus/api/values/go-text.js';
 import type { YamlValue } from '../yaml-value.js';
-import { typedText } from './scalars.js';
+import { exactText } from './scalars.js';
 import type { Variables } from './variables.js';
 
 type Rewrite = (value: YamlValue) => YamlValue;
@@ -25,7 +25,7 @@ const list: Rewrite = (value) => (value.kind === 'scalar' ? value.with(value.tex
 
 /** From a list of `KEY=VALUE`. A key alone has no value. */
 function pairs(value: YamlValue): YamlValue {
-  if (value.kind !== 'list') return eachEntry((entry) => (entry.isGiven ? entry.with(typedText(entry)) : entry))(value);
+  if (value.kind !== 'list') return eachEntry((entry) => (entry.isGiven ? entry.with(exactText(entry)) : entry))(value);
   const entries = value.items().map((item) => {
     const [name = '', ...rest] = item.text().split('=');
     return [name, item.with(rest.length === 0 ? undefined : rest.join('='))] as const;

@@ -18,7 +18,7 @@ function floatText(number: number): string {
   return `${digits}e${exponent < 0 ? '-' : '+'}${String(Math.abs(exponent)).padStart(2, '0')}`;
 }
 
-/** The text that a variable or label gets: `True` is `true`, `1.10` is `1.1`, and `010` is `8`. */
+/** The text that Compose makes of it: `True` is `true`, `1.10` is `1.1`, and `010` is `8`. */
 export function typedText(value: YamlValue): string {
   const text = value.text();
   if (!value.isPlain) return text;
@@ -26,6 +26,13 @@ export function typedText(value: YamlValue): string {
   if (!/^[-+.\d]/.test(text)) return text;
   const digits = text.replaceAll('_', '');
   return integerOf(digits)?.toString() ?? (FLOAT.test(digits) && Number.isFinite(Number(digits)) ? floatText(Number(digits)) : text);
+}
+
+/** A password or a version must not change unnoticed, and Compose would not give the text as it is written. @throws Error */
+export function exactText(value: YamlValue): string {
+  const text = value.text();
+  const typed = typedText(value);
+  return typed === text ? text : value.fail(`YAML reads ${text} as ${typed}. Quote the value that you mean: "${text}" or "${typed}"`);
 }
 
 /** Permission bits: a number of YAML, or octal digits in quotes. */

@@ -17,7 +17,7 @@ export function backupChoice(
 ): string {
   const { server, files } = stack;
   const { data } = stack.layout;
-  requireKnownKeys(mount.get('x-incus'), ['backup']);
+  requireKnownKeys(mount.get('x-incus'), ['backup', 'shared']);
   const chosen = mount.get('x-incus').get('backup');
   if (data === undefined) {
     if (chosen.isGiven) files.warn(chosen.problem(`ignored, because the server lacks the API extension "${STACK_DATA_EXTENSION}"`));

@@ -12,7 +12,7 @@ import { SOCKET_ADVICE } from './service-keys.js';
 import { deviceName, servicesOf, type Stack } from './stack.js';
 import { type StackVolume, volumeObject } from './volumes.js';
 import { backupChoice } from './backup-choice.js';
-import type { VolumeFill } from '../described.js';
+import type { VolumeFill, VolumeUpdate } from '../described.js';
 import { homeOf, type PathHome } from './path-homes.js';
 import { DIRECTORY_MODE } from './path-volumes.js';
 import { isOfClient } from './relative-paths.js';
@@ -25,6 +25,7 @@ export interface Mount {
   /** A volume that the disk needs, and that the file does not declare. */
   readonly volume?: ApplyObject;
   readonly fill?: VolumeFill | undefined;
+  readonly update?: VolumeUpdate | undefined;
 }
 
 /** By their keys. Undefined for one that has an error. */
@@ -70,9 +71,14 @@ function bindOf(value: YamlValue, key: string, source: string, path: string, sta
   const home = data !== undefined && isOfClient(source) ? homeOf(value, source, stack, data) : plainHomeOf(value, source, stack);
   if (home.kind === 'sent') return { file: sentFile(value, source, path, stack) };
   if (home.kind === 'volume') {
-    const { volume, fill } = home;
+    const { volume, fill, update } = home;
     const isSubdirectory = home.file === '' && home.source !== volume.name;
-    return { disk: { type: 'disk', pool: volume.pool, source: home.source, ...(isSubdirectory ? DIRECTORY_MODE : {}) }, volume, fill };
+    return {
+      disk: { type: 'disk', pool: volume.pool, source: home.source, ...(isSubdirectory ? DIRECTORY_MODE : {}) },
+      volume,
+      fill,
+      update,
+    };
   }
   const onHost = home.path;
   if (server.isLocal && !isCreated && files.stat(onHost) === undefined) value.fail(`${onHost} does not exist. Create it first`);
@@ -84,6 +90,7 @@ function bindOf(value: YamlValue, key: string, source: string, path: string, sta
     recursive: isRecursive && 'true',
     'source.create': isCreated && 'true',
     'source.backup': backupChoice(value, source, { service: key, path, source: onHost }, stack),
+    'source.shared': value.get('x-incus').get('shared').flag() && 'true',
   });
   return { disk };
 }

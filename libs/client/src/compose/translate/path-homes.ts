@@ -2,9 +2,10 @@
 import type { PathVolume, StackData } from '@incus/api/server/stack-data.js';
 import type { YamlValue } from '../yaml-value.js';
 import { filledVolume, keptVolume, newVolume, type VolumeHome } from './path-volumes.js';
-import { boundPathOf, contains, isInHome, localPath, type RelativeRoot, rootOf } from './relative-paths.js';
+import { boundPathOf, contains, isInHome, isReadOnly, localPath, type RelativeRoot, rootOf } from './relative-paths.js';
 import { SENT_BYTES_MAX } from './sent-files.js';
 import type { Stack } from './stack.js';
+import { EMPTY_DIGEST } from '../load/files.js';
 
 export type PathHome =
   | { readonly kind: 'host'; readonly path: string }
@@ -38,7 +39,7 @@ export function homeOf(value: YamlValue, source: string, stack: Stack, data: Sta
     .filter((one) => isInHome(one.path) === isInHome(root.path))
     .filter((one) => one.filled && (bound === undefined || isUsed(data, one)));
   const kept = volumes.find(({ path }) => contains(localPath(stack, path), root.local));
-  if (kept !== undefined) return inVolume(keptVolume(stack, kept), local.slice(localPath(stack, kept.path).length));
+  if (kept !== undefined) return inVolume(keptVolume(value, stack, kept), local.slice(localPath(stack, kept.path).length));
   const inner = volumes.find(({ path }) => contains(root.local, localPath(stack, path)));
   if (inner !== undefined)
     value.fail(
@@ -51,6 +52,11 @@ export function homeOf(value: YamlValue, source: string, stack: Stack, data: Sta
   if (server.isLocal) return { kind: 'host', path: local };
   if (isSent(stack, root)) return { kind: 'sent' };
   if (bound === undefined) return inVolume(newVolume(value, stack, root), below);
+  const hasFiles = (): boolean => (files.trees?.digestOf(root.local) ?? EMPTY_DIGEST) !== EMPTY_DIGEST;
+  if (root.local !== bound && isReadOnly(stack, root.local) && hasFiles())
+    value.fail(
+      `${root.path} is the path ${bound} of the server, so the files of this client would not arrive. Write that absolute path, or run "incus stack convert ${stack.name} ${root.path}" on the server`,
+    );
   files.warn(`${root.path} stays the path ${bound} of the server, and gets no files from this client`);
   return { kind: 'host', path: bound + below };
 }

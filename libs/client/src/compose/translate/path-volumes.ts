@@ -1,11 +1,11 @@
 /** The volumes that stand for relative paths. */
 import { type ApplyObject, bareObject } from '@incus/api/server/apply.js';
 import { PATH_VOLUME_KEYS, type PathVolume } from '@incus/api/server/stack-data.js';
-import type { VolumeFill } from '../described.js';
+import type { VolumeFill, VolumeUpdate } from '../described.js';
 import { type ComposeFiles, EMPTY_DIGEST } from '../load/files.js';
 import type { YamlValue } from '../yaml-value.js';
 import { given } from './known-keys.js';
-import { localPath, type RelativeRoot, replacedPathOf } from './relative-paths.js';
+import { isReadOnly, localPath, type RelativeRoot, replacedPathOf } from './relative-paths.js';
 import { deviceName, type Stack } from './stack.js';
 import { defaultPool } from './volumes.js';
 
@@ -17,6 +17,7 @@ export interface VolumeHome {
   /** The name of the single file that it holds. Empty for a directory. */
   readonly file: string;
   readonly fill?: VolumeFill;
+  readonly update?: VolumeUpdate;
 }
 
 function homeIn({ pool, name, path, file, digest }: Omit<PathVolume, 'filled'>): VolumeHome {
@@ -33,14 +34,27 @@ const nameFor = (value: YamlValue, stack: Stack, { path }: RelativeRoot): Pick<P
 const formerVolumeOf = (stack: Stack, { local }: RelativeRoot): PathVolume | undefined =>
   stack.layout.data?.volumes.find(({ path }) => localPath(stack, path) === local);
 
-export function keptVolume(stack: Stack, volume: PathVolume): VolumeHome {
-  const { pool, name, path, file, digest } = volume;
-  const present = digest === '' ? undefined : stack.files.trees?.digestOf(localPath(stack, path));
-  if (present !== undefined && present !== digest && present !== EMPTY_DIGEST) {
-    const command = `incus storage volume file push ${file === '' ? `${path}/FILE` : path} ${pool} ${name}/${file || 'FILE'}`;
-    stack.files.warn(`${path} has changed since it became volume ${pool}/${name}, and is not copied again. Send changes with "${command}"`);
-  }
-  return homeIn(volume);
+export const keepVolumeAdvice = ({ pool, name }: Pick<PathVolume, 'pool' | 'name'>, digest: string): string =>
+  `Send what the service needs with "incus storage volume file push", and then run "incus storage volume set ${pool} ${name} ${PATH_VOLUME_KEYS.digest}=${digest}"`;
+
+/** An edit of the path reaches the volume, or the translation fails. */
+export function keptVolume(value: YamlValue, stack: Stack, volume: PathVolume): VolumeHome {
+  const { files } = stack;
+  const { pool, name, path, file, digest: formerDigest } = volume;
+  const source = localPath(stack, path);
+  const digest = formerDigest === '' ? undefined : files.trees?.digestOf(source);
+  if (digest === undefined || digest === formerDigest) return homeIn(volume);
+  const kind = files.stat(source)?.kind;
+  const isSent = isReadOnly(stack, source);
+  // A checkout lacks the directories that a service fills. A digest of 0.5.0 has only the first part.
+  if (kind === undefined || (digest === EMPTY_DIGEST && !isSent) || digest.startsWith(`${formerDigest}-`)) return homeIn(volume);
+  if (!isSent)
+    value.fail(
+      `${path} has changed since it became volume ${pool}/${name}, which the service may have written to. If it only reads, add :ro to its mounts, and each apply sends the changes. ${keepVolumeAdvice(volume, digest)}`,
+    );
+  if (kind !== (file === '' ? 'directory' : 'file'))
+    value.fail(`${path} was a ${file === '' ? 'directory' : 'file'} when it became volume ${pool}/${name}. Give it a different name`);
+  return { ...homeIn({ ...volume, digest }), update: { source, target: `/${file}`, digest, formerDigest } };
 }
 
 /** @param source A path of `files`. */
@@ -56,10 +70,9 @@ export function filledVolume(value: YamlValue, stack: Stack, root: RelativeRoot,
 }
 
 /** An empty directory in place of a file of settings would only fail later, and would stay. */
-function seemsFile({ files }: Stack, { local, binds }: RelativeRoot): boolean {
+function seemsFile(stack: Stack, { local, binds }: RelativeRoot): boolean {
   if (binds.some((bind) => bind.local !== local || bind.source.endsWith('/'))) return false;
-  const isReadOnly = binds.every(({ value }) => value.get('read_only').flag());
-  return /[^/]\.(?!d$)[A-Za-z]\w*$|\/[A-Z][a-z]+file$/.test(local) || (isReadOnly && files.trees === undefined);
+  return /[^/]\.(?!d$)[A-Za-z]\w*$|\/[A-Z][a-z]+file$/.test(local) || (isReadOnly(stack, local) && stack.files.trees === undefined);
 }
 
 /** For a path of a client that the server cannot reach. */

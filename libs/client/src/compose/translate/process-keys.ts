@@ -8,18 +8,18 @@ import { commandWords } from '../load/command-words.js';
 import { given, numberOf, oneOf, prefixed, requireKnownKeys, sizeOf } from './known-keys.js';
 import type { Stack } from './stack.js';
 
-function wordsOf(value: YamlValue, { files }: Stack): string[] {
+function wordsOf(value: YamlValue): string[] {
   if (value.kind === 'list') return value.texts();
   const { words, rest } = commandWords(value.text()) ?? value.fail('a quote is not closed');
-  if (rest !== '') files.warn(value.problem(`as in Compose, no shell runs it, and it ends before ${quote(rest[0]!)}. Use sh -c "..."`));
+  if (rest !== '') value.fail(`no shell runs it, so it would end before ${quote(rest[0]!)}. Use sh -c "...", or quote that character`);
   return words;
 }
 
 /** `entrypoint` replaces the image's command too. `command` alone keeps the image's entry point. */
-function commandKeys(service: YamlValue, stack: Stack): ConfigMap {
-  const [entrypoint, command] = [service.get('entrypoint'), wordsOf(service.get('command'), stack)];
+function commandKeys(service: YamlValue): ConfigMap {
+  const [entrypoint, command] = [service.get('entrypoint'), wordsOf(service.get('command'))];
   if (!entrypoint.isGiven) return given({ 'oci.command': joinWords(command) });
-  const words = [...wordsOf(entrypoint, stack).filter((word, at) => word !== '' || at > 0), ...command];
+  const words = [...wordsOf(entrypoint).filter((word, at) => word !== '' || at > 0), ...command];
   return words.length > 0 ? { 'oci.entrypoint': joinWords(words) } : entrypoint.fail('an empty entrypoint needs a command');
 }
 
@@ -119,7 +119,7 @@ export function processKeys(service: YamlValue, stack: Stack): ConfigMap {
   const grace = service.get('stop_grace_period');
   return {
     ...restartKeys(restartPolicy(service)),
-    ...commandKeys(service, stack),
+    ...commandKeys(service),
     ...environmentKeys(service.get('environment')),
     ...userKeys(service.get('user')),
     ...healthKeys(service.get('healthcheck')),

@@ -65,6 +65,10 @@ const bindsOf = (stack: Stack): Bind[] =>
       }),
   );
 
+/** Whether no service of the file can write to the path, or below it. */
+export const isReadOnly = (stack: Stack, local: string): boolean =>
+  bindsOf(stack).every((bind) => !contains(local, bind.local) || bind.value.get('read_only').flag());
+
 export function rootOf(stack: Stack, mounted: string, written: string): RelativeRoot {
   const binds = bindsOf(stack).filter(({ source }) => (isInHome(written) ? isInHome(source) : isRelative(source)));
   const local = binds.reduce((outermost, bind) => (contains(bind.local, outermost) ? bind.local : outermost), mounted);

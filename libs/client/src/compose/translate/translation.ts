@@ -72,7 +72,7 @@ export class Translation {
   }
 
   /** Several keys can name one volume. */
-  private add(object: ApplyObject, origin: YamlValue, more: Pick<Described, 'fill' | 'offers'> = {}): void {
+  private add(object: ApplyObject, origin: YamlValue, more: Pick<Described, 'fill' | 'update' | 'offers'> = {}): void {
     const id = [object.kind, object.pool, object.name].join('/');
     const other = this.described.get(id);
     if (other === undefined) this.described.set(id, { object, origin, ...more });
@@ -108,7 +108,7 @@ export class Translation {
     const profiles = own.get('profiles').isGiven ? own.get('profiles').texts() : ['default'];
     const connection = this.attempt(() => connectionOf(key, service, stack, this.networks, profiles.includes('default')));
     const mounts = [...(this.attempt(() => mountsOf(key, stack, this.volumes)) ?? [])];
-    for (const [, { volume, fill }] of mounts) if (volume !== undefined) this.add(volume, service, { fill });
+    for (const [, { volume, fill, update }] of mounts) if (volume !== undefined) this.add(volume, service, { fill, update });
     const files = [...mounts.flatMap(([, { file }]) => file ?? []), ...(this.attempt(() => grantedFiles(service, stack)) ?? [])];
     const filesText = files.length === 0 ? '' : JSON.stringify(files.sort((a, b) => (a.path < b.path ? -1 : 1)));
     const filesError = ociFilesError(filesText);

@@ -262,10 +262,10 @@ describe('loading', () => {
     expect(await translated(text(true), {}, { environmentFiles: [join(directory, 'ci.env')] })).toHaveProperty('app-debug');
   });
 
-  test('variables come from the files in order, and values without quotes are read as Compose reads them', async () => {
+  test('variables come from the files in order', async () => {
     write({ 'a.env': 'A=1\nUNSET=file\nOWN=$T\nOUTER\nNONE\nHASH= #a #b\n', 'raw.env': '# no\nRAW="$A" #x\n', 'b.env': 'B=$A\n' });
     const web = await service(`env_file: [a.env, { path: raw.env, format: raw }, b.env, { path: none.env, required: false }],
-      environment: { UNSET: , T: True, F: 1.10, O: 010, Q: "1.10", P: "$COMPOSE_PROJECT_NAME", EMPTY: "", LINES: "a\\nb" }`);
+      environment: { UNSET: , T: true, F: 1.1, O: 8, Q: "1.10", P: "$COMPOSE_PROJECT_NAME", EMPTY: "", LINES: "a\\nb" }`);
     expect(environmentOf(web)).toEqual({
       A: '1',
       B: '1',
@@ -367,7 +367,14 @@ networks:
   ])('%s sets %s', async (keys, key, value) => expect((await service(keys)).config[key]).toEqual(value));
 
   test.each([
-    ['command: a && b', /it ends before "&"/],
+    ['command: a && b', /compose.yaml:2: .*would end before "&"/],
+    ['entrypoint: a > b', /would end before ">"/],
+    ['environment: { PIN: 012345 }', /compose.yaml:2: .*PIN: YAML reads 012345 as 5349/],
+    ['labels: { version: 1.10 }', /"1.10" or "1.1"/],
+    ['environment: { DEBUG: True }', /"True" or "true"/],
+  ])('%s would be changed, and is refused', (keys, message) => expect(service(keys)).rejects.toThrow(message));
+
+  test.each([
     ['logging: { driver: none }', /the last 8 KiB are kept/],
     ['cap_add: [SYS_MODULE]', /cannot load kernel modules/],
     ['network_mode: host, ports: ["80:80"]', /no ports are published/],
@@ -433,6 +440,19 @@ describe('a relative path', () => {
   test.each(['.', '..'])('is not in backups as %s, which has the files of the stack', async (path) => {
     expect((await disk(`"${path}:/a"`))['source.backup']).toBeUndefined();
     expect(warnings).toEqual([expect.stringMatching(/contains the files of the stack/)]);
+  });
+
+  test('that was edited is sent again if it is read-only, and is refused otherwise', async () => {
+    write({ 'conf/app.ini': 'open' });
+    const digest = localFiles().trees?.digestOf(join(directory, 'conf')) ?? '';
+    const filled = (known: string) =>
+      having({ volumes: [{ pool: 'pool', name: 'v', path: './conf', file: '', digest: known, filled: true }] }, false);
+    for (const known of [digest, digest.replace(/-.*/, '')]) await disk('"./conf:/a"', filled(known));
+    write({ 'conf/app.ini': 'shut' });
+    await expect(disk('"./conf:/a"', filled(digest))).rejects.toThrow(/conf has changed since/);
+    const all = await translated('services: { web: { image: web, volumes: ["./conf:/a:ro"] } }', filled(digest));
+    expect(all['v']?.config['user.compose.digest']).not.toBe(digest);
+    await expect(disk('"./conf:/a:ro"', having(bound('/srv/conf'), false))).rejects.toThrow(/would not arrive/);
   });
 
   test('keeps its bind or its volume, and never gets an empty volume in their place', async () => {

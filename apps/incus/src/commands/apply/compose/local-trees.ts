@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { lstatSync, opendirSync, readFileSync, readlinkSync, realpathSync, type Stats, statSync } from 'node:fs';
-import { join, relative, resolve } from 'node:path';
+import { join, relative, resolve, sep } from 'node:path';
 import { COPY_LIMIT, type ComposeTrees, EMPTY_DIGEST, type Extent } from '@incus/client/compose/load/files.js';
 
-/** Settings are small. Of larger trees, a digest has only the names and sizes. */
+/** Settings are small. Of a larger tree, the outline has only the names and sizes. Of a larger file, so has the whole digest. */
 const DIGEST_BYTES_MAX = 16 * 2 ** 20;
 
 interface Entry {
@@ -50,19 +50,50 @@ function extentOf(root: string): Extent {
   return extent;
 }
 
-/** Without times and owners, in which two checkouts differ. */
+export interface OutlinedFile {
+  /** Below the root, with slashes. */
+  readonly name: string;
+  readonly size: number;
+  read(): Buffer | string;
+}
+
+const byName = (a: OutlinedFile, b: OutlinedFile): number => (a.name < b.name ? -1 : 1);
+
+export const fitsDigest = (files: readonly Pick<OutlinedFile, 'size'>[]): boolean =>
+  files.reduce((sum, { size }) => sum + size, 0) <= DIGEST_BYTES_MAX;
+
+/** The first part of a digest. A client can compute it of a volume too. */
+export function outlineOf(files: readonly OutlinedFile[]): string {
+  if (files.length === 0) return EMPTY_DIGEST;
+  const isSmall = fitsDigest(files);
+  const hash = createHash('sha256');
+  for (const file of files.toSorted(byName)) {
+    hash.update(JSON.stringify([file.name, file.size]));
+    if (isSmall) hash.update(file.read());
+  }
+  return hash.digest('hex').slice(0, 16);
+}
+
+/** Without times and owners, in which two checkouts differ. Its second part has what the outline leaves out. */
 function digestOf(root: string): string {
   const entries: Entry[] = [];
   for (const entry of walk(root)) if (entries.push(entry) > COPY_LIMIT.files) return 'large';
-  const files = entries.filter(({ stats }) => stats.isFile() || stats.isSymbolicLink()).sort((a, b) => (a.path < b.path ? -1 : 1));
+  const files = entries
+    .filter(({ stats }) => stats.isFile() || stats.isSymbolicLink())
+    .map(({ path, stats }) => ({
+      name: relative(root, path).replaceAll(sep, '/'),
+      size: stats.size,
+      isProgram: stats.isFile() && (stats.mode & 0o100) !== 0,
+      read: () => ifReachable(() => (stats.isFile() ? readFileSync(path) : readlinkSync(path))) ?? '',
+    }));
   if (files.length === 0) return EMPTY_DIGEST;
-  const isSmall = files.reduce((sum, { stats }) => sum + stats.size, 0) <= DIGEST_BYTES_MAX;
+  const isSmall = fitsDigest(files);
   const hash = createHash('sha256');
-  for (const { path, stats } of files) {
-    hash.update(JSON.stringify([relative(root, path), stats.size]));
-    if (isSmall) hash.update(ifReachable(() => (stats.isFile() ? readFileSync(path) : readlinkSync(path))) ?? '');
+  for (const file of files.toSorted(byName)) {
+    hash.update(String(file.isProgram));
+    if (!isSmall && fitsDigest([file])) hash.update(file.read());
   }
-  return hash.digest('hex').slice(0, 16);
+  return `${outlineOf(files)}-${hash.digest('hex').slice(0, 8)}`;
 }
 
 /** No writer can set the change time of a file back. */

@@ -1,10 +1,11 @@
-import { constants, type Stats } from 'node:fs';
+import { constants, type Dirent, type Stats } from 'node:fs';
 import { lstat, open, readdir, readlink, realpath, stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { type SftpClient, writeFlags } from '@incus/client/sftp-client.js';
+import { type DirectoryEntry, type SftpClient, writeFlags } from '@incus/client/sftp-client.js';
 import { printWarning } from '../../../output/stdio.js';
 import { localMode } from '../../file/local-files.js';
+import type { FileAttributes } from '@incus/client/sftp-packets.js';
 
 /** Each file takes several round trips. */
 const FILES_AT_ONCE = 16;
@@ -27,24 +28,44 @@ async function pinned(directory: string, work: (path: string) => Promise<void>):
   }
 }
 
-/** Copies a file or a directory into an empty volume, with owners, modes, times and links. */
+type Kind = 'file' | 'directory' | 'link' | 'other';
+
+const KINDS: Readonly<Record<number, Kind>> = {
+  [constants.S_IFREG]: 'file',
+  [constants.S_IFDIR]: 'directory',
+  [constants.S_IFLNK]: 'link',
+};
+
+export const kindOf = ({ mode = 0 }: Pick<FileAttributes, 'mode'>): Kind => KINDS[mode & constants.S_IFMT] ?? 'other';
+
+/** A volume on ext4 has a lost+found of its own. */
+const isContent = (directory: string, name: string): boolean => !['.', '..'].includes(name) && (directory !== '/' || name !== 'lost+found');
+
+export async function remoteEntries(sftp: SftpClient, directory: string): Promise<(DirectoryEntry & { readonly path: string })[]> {
+  const entries = (await sftp.readDir(directory)).filter(({ name }) => isContent(directory, name));
+  return entries.map((entry) => ({ ...entry, path: posix.join(directory, entry.name) }));
+}
+
+/** Copies a file or a directory into a volume, with owners, modes, times and links. */
 export class TreeCopy {
   private count = 0;
 
+  /** @param options `replaces`: the volume has an earlier copy. Files and directories keep their inodes, since services may mount them. */
   constructor(
     private readonly sftp: SftpClient,
     private readonly onProgress: (files: number) => void,
+    private readonly options: { readonly replaces?: boolean } = {},
   ) {}
 
   async run(source: string, target: string): Promise<void> {
-    await this.copy(await realpath(source), target, await stat(source));
+    await this.copy(await realpath(source), target, await stat(source), this.options.replaces === true);
   }
 
-  private async copy(source: string, target: string, stats: Stats): Promise<void> {
+  private async copy(source: string, target: string, stats: Stats, exists: boolean): Promise<void> {
     const { sftp } = this;
     this.onProgress(++this.count);
     if (stats.isSymbolicLink()) return sftp.symlink(await readlink(source), target);
-    if (stats.isDirectory()) await pinned(source, (directory) => this.copyDirectory(directory, target));
+    if (stats.isDirectory()) await pinned(source, (directory) => this.copyDirectory(directory, target, exists));
     else if (stats.isFile()) await this.copyFile(source, target);
     else return printWarning(`${await realpath(source)} is a socket, a pipe or a device, and is not copied`);
     // A change of the owner clears the set-user-ID bit.
@@ -53,20 +74,33 @@ export class TreeCopy {
   }
 
   private async copyFile(source: string, target: string): Promise<void> {
-    const file = await this.sftp.open(target, writeFlags(false));
     // It may have become a link or a pipe since it was listed.
     const local = await open(source, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+    const file = await this.sftp.open(target, writeFlags(false));
     await pipeline(local.createReadStream(), file.writer());
     await file.sync();
     await file.close();
   }
 
-  private async copyDirectory(source: string, target: string): Promise<void> {
-    // A volume on ext4 has a lost+found of its own.
-    const entries = (await readdir(source, { withFileTypes: true })).filter(({ name }) => target !== '/' || name !== 'lost+found');
+  /** Removes what the directory no longer has. @returns The names of the files and directories that stay. */
+  private async clear(target: string, entries: readonly Dirent[]): Promise<Set<string>> {
+    const wanted = new Map(entries.map((entry) => [entry.name, entry.isFile() ? 'file' : entry.isDirectory() ? 'directory' : undefined]));
+    const kept = new Set<string>();
+    for (const { name, path, attributes } of await remoteEntries(this.sftp, target)) {
+      const kind = kindOf(attributes);
+      if (wanted.get(name) === kind) kept.add(name);
+      else if (kind === 'directory') await this.clear(path, []).then(() => this.sftp.rmdir(path));
+      else await this.sftp.remove(path);
+    }
+    return kept;
+  }
+
+  private async copyDirectory(source: string, target: string, exists: boolean): Promise<void> {
+    const entries = (await readdir(source, { withFileTypes: true })).filter(({ name }) => isContent(target, name));
+    const kept = exists ? await this.clear(target, entries) : new Set<string>();
     const copyEntry = async (name: string): Promise<void> =>
-      this.copy(join(source, name), posix.join(target, name), await lstat(join(source, name)));
-    if (target !== '/') await this.sftp.mkdir(target);
+      this.copy(join(source, name), posix.join(target, name), await lstat(join(source, name)), kept.has(name));
+    if (target !== '/' && !exists) await this.sftp.mkdir(target);
     const files = entries.filter((entry) => !entry.isDirectory());
     while (files.length > 0) {
       // The directory stays open until all have ended.
