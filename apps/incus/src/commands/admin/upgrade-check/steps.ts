@@ -157,6 +157,37 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     find: (facts) => containersWithSubvolumes(facts).map(nameOf),
   },
   {
+    title: 'A missing host path is not created again',
+    action: 'To reset an application, empty its directory instead of deleting it.',
+  },
+  {
+    title: 'Healing starts no old replica',
+    action: 'If a failover may lose more than the default, set replication.max_age.',
+    find: ({ instances }) =>
+      instances.filter(({ expanded_config: keys }) => keys?.['replication.members'] && !keys['replication.max_age']).map(nameOf),
+  },
+  {
+    title: 'Healing needs shared host paths, and a watchdog on a SAN',
+    action: 'After the upgrade, give source.shared=true to each disk whose path has the same data on all members. Give sanlock a watchdog.',
+    find: ({ config, instances }) => (Number(config['cluster.healing_threshold']) > 0 ? disksOf(instances, isHostDataDisk) : []),
+  },
+  {
+    title: 'Copies and forks do not write to the data of their original',
+    action: 'Give copies of services disks of their own, and add --share or --without to forks of instances with writable host paths.',
+  },
+  {
+    title: 'An edited directory is sent, or the apply fails',
+    action: 'Add :ro to the mounts of relative directories that services only read.',
+  },
+  {
+    title: 'Compose values that would change are refused',
+    action: 'Quote the value that the service has now, and run commands with && or the like through sh -c.',
+  },
+  {
+    title: 'A stack belongs to its directory',
+    action: 'Give a "name" to each Compose file that you apply from several directories.',
+  },
+  {
     title: 'A lock covers the routes below its name',
     action:
       'Give the option allow=any to each route that must stay open. Add the keys of locks to the Terraform files that have their routes.',
