@@ -26,6 +26,9 @@ test.each<[ConfigMap, ApplicationUser]>([
   [{ 'oci.groups': 'audio' }, { uid: 0, gid: 0, groups: [10, 29] }],
 ])('%j gives the IDs that Docker gives', (config, user) => expect(resolveUser(config, image, accounts)).toEqual(user));
 
+test('a HOME that the image sets stays for every user', () =>
+  expect(resolveUser({ 'oci.user': '42' }, { ...image, hasOwnHome: true }, accounts)).not.toHaveProperty('home'));
+
 test('an unknown name is refused with its key', () => {
   expect(() => resolveUser({ 'oci.user': 'db' }, image, accounts)).toThrow('User "db" of oci.user');
   expect(() => resolveUser({ 'oci.groups': 'db' }, image, accounts)).toThrow('Group "db" of oci.groups');

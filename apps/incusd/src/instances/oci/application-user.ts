@@ -20,7 +20,7 @@ export interface Accounts {
   readonly group: string;
 }
 
-type Image = Pick<RuntimeConfig, 'uid' | 'gid' | 'groups' | 'environment'>;
+type Image = Pick<RuntimeConfig, 'uid' | 'gid' | 'groups' | 'environment' | 'hasOwnHome'>;
 
 /** The user of the command. @throws Fault `invalid` for a name that the container does not have */
 export async function applicationUser(config: ConfigMap, image: Image, rootfsPath: string): Promise<ApplicationUser> {
@@ -65,8 +65,10 @@ export function resolveUser(config: ConfigMap, image: Image, accounts: Accounts)
   const joined =
     group === undefined && name !== undefined ? groups.filter(([, , , members = '']) => members.split(',').includes(name)) : [];
   const all = [...new Set([gid, ...joined.map(([, , id]) => Number(id)), ...further])];
-  // The conversion of an image sets HOME to the home of the image's user. Any other value was chosen, and stays.
+  // An image without a HOME of its own gets the home of its user. Any other value was chosen, and stays.
   const current = config['environment.HOME'] ?? image.environment['HOME'];
-  const isChosen = current !== undefined && (current !== image.environment['HOME'] || current !== (userOf(String(image.uid))?.[5] ?? '/'));
+  const isOfUser =
+    image.hasOwnHome !== true && current === image.environment['HOME'] && current === (userOf(String(image.uid))?.[5] ?? '/');
+  const isChosen = current !== undefined && !isOfUser;
   return { uid: Number(uid), gid, groups: all, ...(isChosen ? {} : { home: home || '/' }) };
 }

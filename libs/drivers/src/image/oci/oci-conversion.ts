@@ -9,6 +9,8 @@ import type { ReceivedImage } from '../packing/image-upload.js';
 import {
   ENTRYPOINT_ANNOTATION,
   HEALTH_CHECK_ANNOTATION,
+  OWN_HOME_ANNOTATION,
+  textOf,
   listOf,
   objectOf,
   parseRuntimeConfig,
@@ -119,12 +121,20 @@ async function unpack(
   await umoci({ timeoutMs: CONFIGURE_MS }, 'runtime-config', `--rootfs=${rootfs}`, join(volume, RUNTIME_CONFIG));
 }
 
-/** Adds the health check, and removes the tmpfs that umoci gives each VOLUME: a stock server would mount them, and lose their data. */
-async function completeConfig(path: string, { volumes, entrypoint, healthCheck, created }: ImageFacts): Promise<void> {
+/**
+ * Adds the health check, and brings back the image's `HOME`, which umoci replaces by that of the user.
+ * It removes the tmpfs that umoci gives each VOLUME: a stock server would mount them, and lose their data.
+ */
+async function completeConfig(path: string, { volumes, entrypoint, environment, healthCheck, created }: ImageFacts): Promise<void> {
   const config = objectOf(JSON.parse(await readFile(path, 'utf8')), RUNTIME_CONFIG);
   const volumePaths = new Set(volumes.map((volume) => posix.resolve('/', volume)));
+  const command = objectOf(config['process'], 'process');
+  const home = environment.findLast((variable) => /^HOME=./.test(variable));
+  const converted = listOf(command['env'], 'process.env', textOf);
+  const env = home === undefined ? converted : [...converted.filter((variable) => !variable.startsWith('HOME=')), home];
   const text = JSON.stringify({
     ...config,
+    process: { ...command, env },
     root: { path: 'rootfs' },
     mounts: listOf(config['mounts'], 'mounts', objectOf).filter(
       (mount) => !volumePaths.has(posix.resolve('/', String(mount['destination']))),
@@ -133,6 +143,7 @@ async function completeConfig(path: string, { volumes, entrypoint, healthCheck, 
       ...objectOf(config['annotations'], 'annotations'),
       [VOLUMES_ANNOTATION]: JSON.stringify([...volumePaths]),
       [ENTRYPOINT_ANNOTATION]: String(entrypoint.length),
+      [OWN_HOME_ANNOTATION]: String(home !== undefined),
       [HEALTH_CHECK_ANNOTATION]: healthCheck === undefined ? undefined : JSON.stringify(healthCheck),
     },
   });

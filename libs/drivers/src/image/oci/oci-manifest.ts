@@ -17,13 +17,15 @@ export interface Layer {
   readonly bytes: number;
 }
 
-/** What the configuration of an image says beside the process. */
+/** What the configuration of an image says, and umoci drops or changes. */
 export interface ImageFacts {
   readonly architecture: string;
   /** Seconds since 1970, at least 1: Incus takes 0 for a missing date. */
   readonly created: number;
   readonly volumes: readonly string[];
   readonly entrypoint: readonly string[];
+  /** As `NAME=VALUE`. */
+  readonly environment: readonly string[];
   /** Docker's `Healthcheck`, unread. */
   readonly healthCheck: unknown;
 }
@@ -71,6 +73,7 @@ export function factsOf(configuration: string): ImageFacts {
     architecture,
     created,
     entrypoint,
+    environment: listOf(config['Env'], 'Env', textOf),
     volumes: Object.keys(objectOf(config['Volumes'], 'Volumes')),
     healthCheck: config['Healthcheck'],
   };

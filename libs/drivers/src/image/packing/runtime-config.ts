@@ -26,6 +26,8 @@ export interface RuntimeConfig {
   /** How many words of the command are the image's ENTRYPOINT. Undefined: the image was converted by a server that does not record it. */
   readonly entrypointLength: number | undefined;
   readonly environment: Readonly<Record<string, string>>;
+  /** Whether the image sets `HOME`. Undefined: it was converted by a server that replaces it by the home of the image's user. */
+  readonly hasOwnHome?: boolean | undefined;
   readonly cwd: string;
   /** Where the image keeps data that should outlast it. */
   readonly volumes: readonly string[];
@@ -45,6 +47,7 @@ export const HEALTH_CHECK_ANNOTATION = 'org.linuxcontainers.incus.x-healthcheck'
 export const ENTRYPOINT_ANNOTATION = 'org.linuxcontainers.incus.x-entrypoint-length';
 /** The paths of VOLUME, as a JSON array. */
 export const VOLUMES_ANNOTATION = 'org.linuxcontainers.incus.x-volumes';
+export const OWN_HOME_ANNOTATION = 'org.linuxcontainers.incus.x-own-home';
 const STOP_SIGNAL_ANNOTATION = 'org.opencontainers.image.stopSignal';
 const PORTS_ANNOTATION = 'org.opencontainers.image.exposedPorts';
 /** An image may expose a range of thousands. */
@@ -87,7 +90,9 @@ export function parseRuntimeConfig(json: string): RuntimeConfig {
     const user = objectOf(process['user'], 'process.user');
     const check = textOf(annotations[HEALTH_CHECK_ANNOTATION], 'the health check');
     const length = textOf(annotations[ENTRYPOINT_ANNOTATION], 'the length of the entry point');
+    const ownHome = textOf(annotations[OWN_HOME_ANNOTATION], 'the origin of HOME');
     return {
+      hasOwnHome: ownHome === '' ? undefined : ownHome === 'true',
       entrypointLength: length === '' ? undefined : numberOf(Number(length), 'the length of the entry point'),
       volumes: listOf(JSON.parse(textOf(annotations[VOLUMES_ANNOTATION], 'the volumes') || '[]'), 'the volumes', textOf),
       ports: tcpPortsIn(textOf(annotations[PORTS_ANNOTATION], 'the exposed ports')),

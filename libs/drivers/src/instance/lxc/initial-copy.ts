@@ -54,6 +54,26 @@ export async function copyInitialFiles(copy: InitialCopy): Promise<boolean> {
   }
 }
 
+/**
+ * Copies a directory of a stopped container to the same path in a new root file system, and replaces the directory there.
+ * Of `/` it copies the entries that the new one lacks.
+ */
+export async function carryDirectory(sidecarPath: string, from: string, to: string, target: string): Promise<void> {
+  const mount = { device: 'home', target };
+  const path = target === '/' ? '' : await coveredDirectory(from, mount);
+  if (path === undefined) return;
+  const defaults = { uid: 0, gid: 0, mode: 0o755 };
+  const copy = { sidecarPath, root: { rootfsPath: from, idmap: [] }, mount, volume: to, path, defaults, chosen: {} };
+  if (path !== '') await discard(copy, '');
+  const directory = await openCreating(to, path, defaults);
+  try {
+    await copyInto(copy, directory, path || '.');
+    await moveUp(copy, directory);
+  } finally {
+    await directory.close();
+  }
+}
+
 /** Whether {@link copyInitialFiles} has nothing to do. It may run during that. */
 export async function isFilled(copy: InitialCopy): Promise<boolean> {
   const directory = await openCreating(copy.volume, copy.path, { ...copy.defaults, ...copy.chosen });
@@ -74,16 +94,19 @@ const hasContent = (names: readonly string[]): boolean => names.some((name) => !
 
 /** @returns false if the container has no directory to copy */
 async function copyCovered(copy: InitialCopy, directory: FileHandle): Promise<boolean> {
+  const covered = await coveredDirectory(copy.root.rootfsPath, copy.mount);
+  if (covered !== undefined) await copyInto(copy, directory, covered);
+  return covered !== undefined;
+}
+
+async function copyInto(copy: InitialCopy, directory: FileHandle, covered: string): Promise<void> {
   const { sidecarPath, root, volume, path } = copy;
-  const covered = await coveredDirectory(root.rootfsPath, copy.mount);
-  if (covered === undefined) return false;
   const copier = writingOnlyIn(sidecarPath, volume, [sidecarPath, 'copy', root.rootfsPath, join(volume, path, PARTIAL)]);
   const values = [sidecarPath, root.rootfsPath, covered, idMapText(root.idmap, 'uid'), idMapText(root.idmap, 'gid')];
   try {
     await program(['unshare', '--mount', '--propagation', 'slave', 'sh', '-ec', WITH_COVERED, 'sh', ...values, ...copier]);
     if ((await readdir(entryOf(directory, PARTIAL))).length > 0) await program(['sync', '--file-system', '--', volume]);
     await rename(entryOf(directory, PARTIAL), entryOf(directory, COMPLETE));
-    return true;
   } catch (error) {
     await discard(copy, PARTIAL);
     throw error;
