@@ -123,7 +123,7 @@ test.each([
   ['an image that does not become healthy', 'broken', 'later'],
   ['a variable that ends the program', '2', 'fatal'],
 ])('%s is rolled back', async (_, tag, greeting) => {
-  expect(apply(tag, greeting)).toMatchObject({ status: 1, stderr: expect.stringContaining('The stack is back at its version') });
+  expect(apply(tag, greeting)).toMatchObject({ status: 1, stderr: expect.stringContaining('The stack is back') });
   await shows('web app2 hi order');
   expect(apply('2', 'hi', '--dry-run').status).toBe(0);
 });

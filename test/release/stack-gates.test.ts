@@ -1,4 +1,4 @@
-/** Clients write to a service during its update, by a route, a published port and a forward. No confirmed write may be rolled back. */
+/** Clients write to a service during its update, by a route, a port, a forward and its own address. No confirmed write may be rolled back. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import * as http from 'node:http';
@@ -18,6 +18,7 @@ const WAYS = {
   route: `https://${ADDRESS}`,
   port: `http://${ADDRESS}:18074`,
   forward: `http://${FORWARD}`,
+  address: 'http://10.174.0.9',
 };
 type Way = keyof typeof WAYS;
 
@@ -123,6 +124,20 @@ test('a failed update takes back no order, although the new version of the servi
   expect(version()).toBe('1');
 });
 
+test('a guest on the network of the stack waits too, while the service still gets answers by UDP', async () => {
+  const loop = 'while n=$((n + 1)); do timeout 2 wget -qO- 10.174.0.9/cgi-bin/order?guest-$n && echo " guest-$n"; sleep 0.2; done';
+  const guest = { image: `localhost:${registry.port}/app:1`, stop_signal: 'SIGKILL', command: ['sh', '-c', loop.replaceAll('$', '$$$$')] };
+  const networks = { default: { external: true, name: incus('config device get shop-web eth0 network') } };
+  writeFileSync(file(), JSON.stringify({ services: { guest }, networks }));
+  incus('apply --stack other -f', file());
+  describeShop(2, 'nslookup -type=a shop-web 10.174.0.1 | grep -q Server && sleep 4 && exit 7');
+  expect(daemon.incus(['apply', '-f', file(), '--stack', 'shop', '--yes'], { client: 'ours' }).stderr).toContain('has ended with status 7');
+  const confirmed = [...incus('stack logs other').matchAll(/stored (guest-\d+)/g)].map(([, id = '']) => id);
+  incus('stack down other --yes');
+  expect(confirmed).not.toEqual([]);
+  expect(stored()).toEqual(expect.arrayContaining(confirmed));
+});
+
 test('the recovery of an update takes back no order that came while the daemon was dead, and opens the stack', async () => {
   describeShop(2, 'touch /called; sleep 9999');
   await expectNoLoss(async () => {
@@ -132,7 +147,7 @@ test('the recovery of an update takes back no order that came while the daemon w
     await until(hasCalled, 30_000, 'the job to reach the port', 500);
     await daemon.crash();
     await applied;
-    expect(await Promise.all((Object.keys(WAYS) as Way[]).map(order))).toEqual([undefined, undefined, undefined]);
+    expect(await Promise.all((Object.keys(WAYS) as Way[]).map(order))).toEqual(Object.keys(WAYS).map(() => undefined));
     await daemon.launch();
     await until(() => !/CHANGING|INTERRUPTED/.test(incus('stack list -f csv')), 30_000, 'the recovery', 1_000);
   });

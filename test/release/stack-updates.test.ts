@@ -1,5 +1,5 @@
 /** Updates of stacks in real containers: fresh root disks, waits, and a restricted project. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execFileSync } from 'node:child_process';
 import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
@@ -98,6 +98,49 @@ test('a trivial health check hides no command that exits, and a slow one gets it
   expect(ok('config get a-web oci.command')).toContain('/ready');
   ok('stack rollback a --yes');
   expect(apply('a', slow, '--wait-timeout=60')).toContain('Updated instance a-web');
+});
+
+test('a first apply fails with the output of a service that crashes, and waits for one that needs a second start', () => {
+  const running = (script: string, restart: string): string => service(`restart: ${restart}, command: [sh, -c, '${script}']`);
+  const crashing = `services: { web: ${running('sleep 1; echo no password; exit 1', 'always')} }`;
+  expect(attempt('a', crashing)).toMatch(/Error: Instance a-web .*no password.*All changes were made/s);
+  const late = running('test -e /tried && exec sleep 999; touch /tried; exit 1', 'always');
+  apply('b', `services: { web: ${late}, job: ${running('true', "'no'")} }`);
+});
+
+describe('an image that sets HOME', () => {
+  const release = (version: string): void =>
+    void registry.publish('home', version, { files: { version }, config: { Env: ['PATH=/bin', 'HOME=/data'], Cmd: ['sleep', '999'] } });
+  const file = (version: string): string => web("volumes: ['/data']").replace('app:1', `home:${version}`);
+  beforeAll(() => ['1', '2', '3'].forEach(release));
+
+  /** Makes the service as release 0.5.0 has left it. */
+  function replaceHome(home: string): void {
+    const path = join(daemon.dir, 'containers/a-web/config.json');
+    const { mtime } = statSync(path);
+    const config = readFileSync(path, 'utf8').replace('HOME=/data', `HOME=${home}`);
+    writeFileSync(path, config.replace('x-own-home', 'x-unknown'));
+    utimesSync(path, mtime, mtime);
+    const record = ok('config get a-web volatile.oci.image_config').replace('HOME":"/data', `HOME":"${home}`);
+    ok(`config set a-web environment.HOME=${home}`, `volatile.oci.image_config=${record}`);
+  }
+
+  test('keeps it', () => {
+    apply('a', file('1'));
+    expect(sh('a-web', 'echo $HOME')).toBe('/data');
+  });
+
+  test.each(['/root', '/'])('keeps the files that it has written to %s instead', (home) => {
+    apply('a', file('1'));
+    replaceHome(home);
+    sh('a-web', 'mkdir -p ~/.app; echo kept >~/.app/settings; chown 1000 ~/.app/settings; echo also >~/file');
+    for (const version of ['2', '3']) {
+      apply('a', file(version));
+      expect(sh('a-web', 'cd; echo $HOME $(cat /version) $(cat .app/settings file) $(stat -c %u .app/settings)')).toBe(
+        `${home} ${version} kept also 1000`,
+      );
+    }
+  });
 });
 
 test('a job that had succeeded is completed again after a rollback', () => {

@@ -12,6 +12,7 @@ import { testIf } from '../../../../test/fixtures/skip.js';
 import { until } from '../../../../test/fixtures/until.js';
 import { InstanceRuntime } from '../instances/core/instance-runtime.js';
 import { ObjectHolds } from '../core/workflows/object-holds.js';
+import { UpdateGates } from '../instances/ports/update-gates.js';
 import { ApplyPlanner } from './apply/apply-planner.js';
 import { MemberCheckpoints } from './apply/updates/member-checkpoints.js';
 
@@ -31,7 +32,7 @@ const disk = (source: string) => ({ [source]: { type: 'disk', pool: 'pool', sour
 const SERVICES = {
   db: { devices: disk('orders') },
   web: { depends_on: ['db'], config: { 'ingress.routes': 'shop.test:80' } },
-  worker: { depends_on: ['db'], devices: disk('jobs') },
+  worker: { devices: disk('jobs') },
 };
 
 function shop(changes: Changes = {}): object {
@@ -135,6 +136,13 @@ test('a service that only gets a setting while it runs keeps its data', async ()
 test.each([
   ['database', 'db', { db: { config: NEW } }],
   ['migration', 'migrate', { worker: { config: NEW }, migrate: { state: 'once', depends_on: ['db'] } }],
+  ['application that migrates its database', 'worker', { worker: { config: NEW, depends_on: ['db'] } }],
+  [
+    'application that names its database in a URL',
+    'worker',
+    { worker: { config: { ...NEW, 'environment.DATABASE': 'pg://app@db/shop' } } },
+  ],
+  ['application that names its database as a host', 'worker', { worker: { config: { ...NEW, 'environment.DB_HOST': 'db' } } }],
   ['worker of a database that asks for it', 'worker', { db: { config: { 'user.compose.rollback': 'restore' } }, worker: { config: NEW } }],
 ])('a failed %s is undone, and no route takes requests until then', async (_, name, changes) => {
   await deploy();
@@ -166,26 +174,77 @@ test('the services in front of restored data are gated for the trial, and no lon
   const gated = (): string[] =>
     slice.store
       .readNow(listGatedInstances)
-      .map(({ instance }) => instance.name)
+      .flatMap((instances) => instances.map(({ name }) => name))
       .sort();
   await deploy();
-  expect(await notesOf({ worker: { config: NEW } })).toContain('forwards of worker take no requests');
-  expect(await notesOf({ web: { config: { ...SERVICES.web.config, ...NEW } } })).not.toContain('take no requests');
+  expect(await notesOf({ worker: { config: NEW } })).toContain('has ended, worker take no requests');
   let during: string[] = [];
   fail('db', () => (during = gated()));
   expect(await apply({ db: { config: NEW } })).toContain('The restored data lacks all later writes.');
-  expect([during, gated()]).toEqual([['db', 'web', 'worker'], []]);
+  expect([during, gated()]).toEqual([['db', 'web'], []]);
   expect([await apply({ db: { config: NEW } }), gated()]).toEqual(['', []]);
 });
 
-test('routes stay open if the trial needs them, and the plan says so', async () => {
+test('a rollback keeps all data if the trial needs a route, and the plan says so', async () => {
   await deploy();
   const withWorker = (config: object, ofWeb: object = {}): Promise<string> =>
     notesOf({ db: { config: NEW }, web: { config: { ...SERVICES.web.config, ...ofWeb } }, worker: { config, depends_on: ['web'] } });
   const url = { 'environment.URL': 'https://shop.test/login' };
-  expect(await withWorker(url)).toContain('web: Its routes stay open');
-  expect(await withWorker({ 'healthcheck.command': 'wget https://shop.test' })).toContain('web: Its routes stay open');
-  expect(await withWorker(url, url)).not.toContain('stay open');
+  expect(await withWorker(url)).toMatch(/restores no data.*web has a route that/);
+  expect(await withWorker({ 'healthcheck.command': 'wget https://shop.test' })).toContain('restores no data');
+  expect(await withWorker(url, url)).not.toContain('restores no data');
+});
+
+test('a database stops for the rollback point of its application, and is up again before that starts', async () => {
+  await deploy();
+  fail('worker');
+  expect(await apply({ worker: { config: NEW, depends_on: ['db'] } })).toContain('The stack is back as it was');
+  expect(slice.actions().join()).toMatch(/shutdown[^,]*db.*volume-snapshot-created.*started[^,]*db.*shutdown[^,]*db.*volume-restored/);
+});
+
+test('a client of restored data waits, and its queue goes back too', async () => {
+  const cron = { depends_on: ['db', 'worker'] };
+  await deploy({ cron });
+  let during = '';
+  fail('db', async () => {
+    write('during');
+    during = await statusOf('cron');
+  });
+  await apply({ cron, db: { config: NEW } });
+  expect([during, data(), await statusOf('cron')]).toEqual(['Stopped', ['before', 'before'], 'Running']);
+});
+
+test('a service between two changed ones restarts in the order of the dependencies', async () => {
+  const worker = { depends_on: ['web'] };
+  await deploy({ worker });
+  fail('worker', () => expect(slice.actions().join()).toMatch(/shutdown[^,]*web.*started[^,]*db.*started[^,]*web/));
+  expect(await apply({ db: { config: NEW }, worker: { ...worker, config: NEW } })).toContain('broken');
+});
+
+test.each([
+  ['may not stop', { config: { 'user.compose.checkpoint': 'freeze' } }],
+  ['has a Unix socket', { devices: { ...disk('orders'), socket: { type: 'proxy', listen: 'unix:@db', connect: 'tcp:127.0.0.1:1' } } }],
+])('the data of a database that %s is kept', async (_, db) => {
+  await deploy({ db });
+  fail('worker');
+  expect(await apply({ db, worker: { config: NEW, depends_on: ['db'] } })).toMatch(/Kept with all writes: .*pool\/orders/);
+  expect(data()[0]).toBe('during');
+});
+
+test('all data is kept if the firewall cannot be written', async () => {
+  await deploy();
+  jest.spyOn(slice.get(UpdateGates), 'confirm').mockRejectedValue(new Error('no nft'));
+  fail('db');
+  expect(await apply({ db: { config: NEW } })).toContain('Kept with all writes');
+  expect(data()).toEqual(['during', 'during']);
+});
+
+test('a rollback whose previous version does not work says so, and the command fails', async () => {
+  await deploy();
+  fail('worker', () => fail('worker'));
+  expect(await apply({ worker: { config: NEW } })).toMatch(/worker has a problem.*is back, but does not work/s);
+  fail('db');
+  expect(await rollBack()).toMatch(/db has a problem.*is back, but does not work/s);
 });
 
 test('user.compose.rollback=keep keeps the data of a changed service, and other values are refused', async () => {
@@ -198,14 +257,14 @@ test('user.compose.rollback=keep keeps the data of a changed service, and other 
   expect([data(), stopped()]).toEqual([['during', 'during'], ['db']]);
 });
 
-asRoot('the host path of an unchanged service is kept, also around that of a changed one', async () => {
-  const paths = [join(slice.dir, 'host'), join(slice.dir, 'host/jobs')];
+asRoot('the host path of an unchanged service is kept', async () => {
+  const paths = [join(slice.dir, 'host/orders'), join(slice.dir, 'host/jobs')];
   const texts = (): string[] => paths.map((path) => readFileSync(join(path, 'table'), 'utf8'));
   const writeAll = (text: string): void => {
     for (const path of paths) writeFileSync(join(path, 'table'), text);
   };
   const [db, worker] = paths.map((source) => ({ devices: { host: { type: 'disk', source, path: '/host', 'source.backup': 'true' } } }));
-  mkdirSync(paths[1]!, { recursive: true });
+  for (const path of paths) mkdirSync(path, { recursive: true });
   writeAll('before');
   await deploy({ db: db!, worker: worker! });
   fail('worker', () => writeAll('during'));

@@ -19,10 +19,15 @@ interface State extends RollbackState {
   readonly beganAt?: string;
 }
 
+interface Request extends StackRef {
+  /** The report of a rollback whose services do not work. */
+  failure?: string;
+}
+
 /** `incus stack rollback`. A rollback has no undo, so a recovery finishes it. */
 @Injectable()
 export class RollbackWorkflow {
-  readonly kind: StackWorkflowKind<State, StackRef>;
+  readonly kind: StackWorkflowKind<State, Request>;
 
   constructor(
     @StoreOf private readonly store: Store,
@@ -30,22 +35,24 @@ export class RollbackWorkflow {
     @Inject(StackRollback) private readonly rollback: StackRollback,
   ) {
     const effects = ROLLBACK_STEPS.map(
-      (name): StackStep<State, StackRef> => ({
+      (name): StackStep<State, Request> => ({
         name,
-        async do(run, held) {
+        async do(run, held, request) {
           const report = await rollback.take(name, run, held);
-          if (report !== undefined) run.note(report);
+          if (report === undefined) return;
+          if (held.workflow.state.problems === undefined) run.note(report);
+          else request.failure = report;
         },
         recover: (run, held) => rollback.take(name, run, held),
       }),
     );
-    const kind = workflows.define<State, StackRef>('stack-rollback', ROLLBACK_ADVICE, [
+    const kind = workflows.define<State, Request>('stack-rollback', ROLLBACK_ADVICE, [
       {
         name: 'plan',
         isPreparation: true,
         do: (run, held, stack) => this.plan(run, held, stack),
       },
-      ...inStage<State, StackRef>('restore', [
+      ...inStage<State, Request>('restore', [
         {
           name: 'check',
           do: (run, held) => this.decide(run, held),
@@ -57,12 +64,15 @@ export class RollbackWorkflow {
     this.kind = { ...kind, recoversForwards: true };
   }
 
+  /** @throws Also if the rollback is complete, but a service does not work */
   async run(run: Run, stack: StackRef): Promise<void> {
     const record = await this.store.read((view) => findStack(view, run.caller.project, stack.set));
     const point = record && rollbackPointOf(record.checkpoints);
-    await this.workflows.run(this.kind, run, stack.set, stack);
+    const request: Request = { ...stack };
+    await this.workflows.run(this.kind, run, stack.set, request);
     await restoreForwards(this.store, run, stack.set);
     if (record !== undefined && point?.snapshot === stack.snapshot) await rewindForwards(this.store, run, record.id, point.forwards ?? []);
+    if (request.failure !== undefined) throw new Error(request.failure);
   }
 
   private async plan(run: Run, held: HeldStack<State>, stack: StackRef): Promise<void> {

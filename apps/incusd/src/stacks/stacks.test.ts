@@ -375,7 +375,7 @@ describe('a stack', () => {
     const devices = { data: (await instance('db')).devices['data'] };
     expect(await slice.outcome(await slice.ask('POST', '/1.0/instances', { name: 'other', source: { type: 'none' }, devices }))).toBe('');
     const { notes } = await slice.ok<ApplyPlan>('POST', '/1.0/x-plans/apply', shop('200'));
-    expect(notes).toMatchObject([{ name: 'db', message: expect.stringContaining('does not cover volume pool/data') }]);
+    expect(notes[0]).toMatchObject({ name: 'db', message: expect.stringContaining('does not cover volume pool/data') });
     const withoutWeb = { ...shop('100'), prune: true, objects: shop('100').objects.slice(0, 2) };
     expect(await apply(withoutWeb)).toContain('The plan now deletes the data of instance web');
     expect(await apply({ ...withoutWeb, discard: ['instance web'] })).toBe('');

@@ -5,6 +5,7 @@ export const CheckpointTaskSchema = z.object({
   action: z.enum([
     'examine',
     'draft',
+    'confirmGate',
     'freeze',
     'copy',
     'thaw',

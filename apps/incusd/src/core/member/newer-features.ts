@@ -53,6 +53,8 @@ export const NEWER_SETTINGS: NewerLists<NewerFeature>['settings'] = [
 export const NEWER_FEATURES = {
   // Release 0.5.0 refuses every change of a server's configuration that has a pin.
   pinnedTargets: 27,
+  // Release 0.5.0 closes no NIC for an update, and does not know the task that confirms it.
+  closedNics: 27,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

@@ -1,12 +1,11 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { withoutPrefix } from '@incus/api/devices/nic-checks.js';
+import { type Fault, faultFrom } from '@incus/base/fault.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { listPortsOfInstance } from '@incus/db/repositories/networks/mesh.repository.js';
 import { listNetworks } from '@incus/db/repositories/networks/networks.repository.js';
-import { type GatedInstance, listGatedInstances } from '@incus/db/repositories/stacks/stack-gates.repository.js';
-import type { Commit, Store, View } from '@incus/db/store/store.js';
-import { networkOf, parseCidr, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
+import { listGatedInstances } from '@incus/db/repositories/stacks/stack-gates.repository.js';
+import type { Commit, Store } from '@incus/db/store/store.js';
+import { MAC, parseIp } from '@incus/drivers/network/addresses/ip-address.js';
 import { type GatedTraffic, gateScript, hasGateRules, writeGates } from '@incus/drivers/network/firewall/gate-rules.js';
 import { clock } from '../../core/clock.js';
 import { Settings } from '../../core/config/settings.js';
@@ -14,31 +13,38 @@ import { Log } from '../../core/log.js';
 import { Loop } from '../../core/loop.js';
 import { StoreOf } from '../../core/store.port.js';
 import { networkFinder } from '../../networks/core/network-devices.js';
+import { devicesOfType } from '../core/device-selectors.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { isWildcard, listensBesideDns } from '../devices/proxy/listen-addresses.js';
 import { publishedPorts } from '../devices/proxy/published-ports.js';
-import { type NetworkOf, nicsOf } from './instance-flows.js';
+import { gateObstacle } from './gate-obstacles.js';
 
 const RETRY_MS = 2_000;
 /** The rules outlast their daemon by at least this, which is the time in which a recovery still restores data. */
-const LIFE_MS = 15 * 60_000;
+export const GATE_LIFE_MS = 15 * 60_000;
 const RENEW_MS = 5 * 60_000;
 
 /** While a gate is closed, these decide its instances, ports and addresses, and when it opens. */
-const FOLLOWED = /^(workflows|instances|instances_devices_config|mesh_ports)$/;
+const FOLLOWED = /^(workflows|instances|instances_config|instances_devices_config)$/;
 
-/** Closes the routes, ports and forwards of the services that wait for the verdict of an update, on this member (decision 138). */
+/** Closes the routes, ports and NICs of the instances that wait for the verdict of an update, on this member (decision 138). */
 @Injectable()
 export class UpdateGates {
   private readonly passes = new Loop(
     () => this.pass(),
     (err) => {
+      this.failure = faultFrom('Failed to write the firewall rules', err);
       this.log.warn({ err }, 'could not close or open the ports of a stack for its update; retrying');
       this.passes.cancel();
       this.passes.after(RETRY_MS);
     },
   );
-  private gated: readonly GatedInstance[] = [];
+  /** The instances of each update. */
+  private gated: readonly (readonly InstanceRecord[])[] = [];
+  /** The instances that are updated by themselves. */
+  private readonly single = new Set<InstanceRecord>();
+  /** Of the last pass. */
+  private failure: Fault | undefined;
   /** The rules in the kernel. Undefined until the first pass. */
   private script: string | undefined;
   private unwatch = (): void => undefined;
@@ -55,7 +61,7 @@ export class UpdateGates {
     const concerns = ({ changes }: Commit): boolean =>
       changes.some(({ table }) => table === 'applied_sets' || (this.gated.length > 0 && FOLLOWED.test(table)));
     this.unwatch = this.store.watch((commit) => void (concerns(commit) && this.follow()), { onGap: () => this.follow() });
-    this.runtime.untilGated = async (id) => void (this.gated.some(({ instance }) => instance.id === id) && (await this.passes.now()));
+    this.runtime.untilGated = async (id) => void (this.runtime.withClosedRoutes.has(id) && (await this.passes.now()));
     this.follow();
   }
 
@@ -65,10 +71,35 @@ export class UpdateGates {
     return this.passes.stop();
   }
 
+  /** Waits until the rules match the database. @throws If they could not be written */
+  async confirm(): Promise<void> {
+    await this.store.read(() => undefined);
+    this.follow();
+    await this.passes.now();
+    if (this.failure !== undefined) throw this.failure;
+  }
+
+  /** See `gateObstacle`. */
+  obstacleOf({ project, expandedConfig: config, expandedDevices: devices }: InstanceRecord): string | undefined {
+    const finder = this.store.readNow((view) => networkFinder(view, listNetworks(view, '', undefined)));
+    return gateObstacle({ config, devices, networkOf: (nic) => finder(project, nic), closed: [] });
+  }
+
+  /** Closes one instance for its own update. {@link open} must follow. @throws As {@link confirm} */
+  close(instance: InstanceRecord): Promise<void> {
+    this.single.add(instance);
+    return this.confirm();
+  }
+
+  /** Safe to repeat. */
+  open(instance: InstanceRecord): void {
+    if (this.single.delete(instance)) this.follow();
+  }
+
   private follow(): void {
     const before = this.runtime.withClosedRoutes;
-    this.gated = this.store.readNow(listGatedInstances);
-    const after = new Set(this.gated.flatMap(({ instance, hasOpenRoutes }) => (hasOpenRoutes ? [] : instance.id)));
+    this.gated = [...this.store.readNow(listGatedInstances), ...[...this.single].map((instance) => [instance])];
+    const after = new Set(this.gated.flat().map(({ id }) => id));
     this.runtime.withClosedRoutes = after;
     for (const id of [...before, ...after]) if (before.has(id) !== after.has(id) && this.runtime.isRunning(id)) this.runtime.tellChange(id);
     void this.passes.now();
@@ -76,41 +107,30 @@ export class UpdateGates {
 
   private async pass(): Promise<void> {
     if (this.settings.fake) return;
-    const untilMs = Math.ceil(clock.nowMs() / RENEW_MS) * RENEW_MS + LIFE_MS;
-    const script =
-      this.gated.length === 0
-        ? ''
-        : gateScript(
-            this.store.readNow((view) => this.traffic(view)),
-            untilMs / 1000,
-          );
+    const untilMs = Math.ceil(clock.nowMs() / RENEW_MS) * RENEW_MS + GATE_LIFE_MS;
+    const traffic = this.gated.map((instances) => ({
+      relays: instances.flatMap((instance) => this.relaysOf(instance)),
+      hwaddrs: instances.flatMap(hwaddrsOf),
+    }));
+    const script = gateScript(traffic, untilMs / 1000);
     if (this.script === undefined && script === '' && !(await hasGateRules())) this.script = '';
     if (script !== this.script) await writeGates(script);
     this.script = script;
+    this.failure = undefined;
     if (script !== '') this.passes.after(RENEW_MS);
   }
 
-  private traffic(view: View): GatedTraffic[] {
-    const finder = networkFinder(view, listNetworks(view, '', undefined));
-    return this.gated.map(({ instance }) => ({ relays: this.relaysOf(instance), ...reachOf(view, instance, finder) }));
-  }
-
   /** A program of the host may have the port of a stopped instance, and the DNS servers of networks have port 53. */
-  private relaysOf({ id, expandedDevices }: InstanceRecord): GatedTraffic['relays'] {
-    if (!this.runtime.isRunning(id) && !/start$/.test(this.runtime.activity(id) ?? '')) return [];
-    return publishedPorts(expandedDevices)
+  private relaysOf(instance: InstanceRecord): GatedTraffic['relays'] {
+    if (!this.runtime.isRunning(instance.id) && !/start$/.test(this.runtime.activity(instance.id) ?? '') && !this.single.has(instance))
+      return [];
+    return publishedPorts(instance.expandedDevices)
       .filter(({ options }) => !isTrue(options['nat']) && !listensBesideDns(options))
       .map((ports) => ({ ...ports, address: isWildcard(ports.address) ? undefined : parseIp(ports.address) }));
   }
 }
 
-function reachOf(view: View, instance: InstanceRecord, finder: NetworkOf): Omit<GatedTraffic, 'relays'> {
-  const nics = nicsOf(instance, finder).filter(({ network }) => network !== undefined);
-  const keys = ['ipv4.address', 'ipv6.address'];
-  const fixed = nics.flatMap(({ options }) => keys.map((key) => withoutPrefix(options[key] ?? '')));
-  const allocated = listPortsOfInstance(view, instance.id).flatMap(({ ipv4, ipv6 }) => [ipv4 ?? '', ipv6 ?? '']);
-  return {
-    addresses: [...new Set([...fixed, ...allocated])].flatMap((text) => parseIp(text) ?? []),
-    subnets: nics.flatMap(({ network }) => keys.flatMap((key) => parseCidr(network?.config[key] ?? '') ?? [])).map(networkOf),
-  };
-}
+const hwaddrsOf = ({ expandedConfig, expandedDevices }: InstanceRecord): string[] =>
+  devicesOfType(expandedDevices, 'nic')
+    .map(([device, { hwaddr }]) => (hwaddr || expandedConfig[`volatile.${device}.hwaddr`] || '').toLowerCase())
+    .filter((hwaddr) => MAC.test(hwaddr));

@@ -206,7 +206,7 @@ test('the rebuild step discards the VOLUME that the plan has named', async () =>
     registry.mockRestore(),
   );
   expect(found.notes).toMatchObject([{ message: expect.stringContaining('keeps data in /data') }]);
-  expect([found.changes[0]?.deletes_data, found.changes[0]?.steps[0]]).toMatchObject([true, { body: { x_discard: ['/data'] } }]);
+  expect([found.changes[0]?.deletes_data, found.changes[0]?.steps[0]]).toMatchObject([true, { body: { x_discard: ['/data', '/'] } }]);
 });
 
 test('with no_deps, an instance waits only for the dependencies that the request has', async () => {

@@ -2,6 +2,8 @@ import { deletePolicy } from '@incus/db/repositories/stacks/stack-policy.reposit
 import { Inject, Injectable } from '@nestjs/common';
 import { invariant } from '@incus/base/invariant.js';
 import { type ApplyChange, type ApplyObject, type ApplyPlan, type ApplyRunPost, applyTitle } from '@incus/api/server/apply.js';
+import { isApplication } from '@incus/api/instances/oci-config.js';
+import { findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Checkpoint } from '@incus/db/repositories/stacks/stacks.repository.js';
 import { findVolumeById } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -12,8 +14,9 @@ import { objectUrl } from '../../projects/stacks/object-names.js';
 import type { RunFacts } from './core/scene.js';
 import { isCompose } from '../../projects/stacks/stack-objects.js';
 import type { Capture, Update } from './updates/checkpoint-instant.js';
-import { awaitServices, awaitUnproven, startWaiting } from './updates/service-trials.js';
+import { awaitServices, awaitStarted, awaitUnproven, startRestarted, startWaiting } from './updates/service-trials.js';
 import { StackUpdates, type UpdateState, type Updating } from './updates/stack-updates.js';
+import { startedBy } from './updates/rollback-choice.js';
 import { updateScope } from './updates/update-scope.js';
 import type { HeldStack } from '../../projects/stacks/held-stack.js';
 import type { Run } from '../../projects/stacks/stack-operations.js';
@@ -83,7 +86,7 @@ export class ApplyWorkflow {
       ...inStage<UpdateState, ApplyRequest>('change', [
         ...updates.armingSteps,
         { name: 'claim', do: (run, held, request) => this.claim(run, held, jobOf(request)) },
-        { name: 'change', do: (run, _, request) => (request.update ? update(run, request.update) : this.change(run, jobOf(request))) },
+        { name: 'change', do: (run, _, request) => this.change(run, jobOf(request), request.capture) },
         { name: 'trial', do: (run, held, request) => this.trial(run, held, jobOf(request), request.capture) },
         { name: 'start-waiting', do: async (run, _, { capture }) => capture && (await startWaiting(run, capture)) },
       ]),
@@ -123,8 +126,8 @@ export class ApplyWorkflow {
     if (isFromFiles && (post.source || plan.changes.length > 0)) await recordSource(run, held, post.source ?? null);
   }
 
-  /** Without a checkpoint. */
-  private async change(run: Run, { post, plan, objects }: Job): Promise<void> {
+  private async change(run: Run, { post, plan, objects }: Job, capture: Capture | undefined): Promise<void> {
+    if (capture !== undefined) return update(run, plan, capture);
     let count = 0;
     const onMade = (change: ApplyChange): void => {
       run.made(change);
@@ -135,11 +138,21 @@ export class ApplyWorkflow {
 
   private async trial(run: Run, held: HeldStack, { post, plan, objects }: Job, capture: Capture | undefined): Promise<void> {
     if (capture !== undefined) {
-      const working = capture.working.filter((name) => !capture.waiting.some(({ object }) => object.name === name));
+      // A service outside the gate may be unwell because it cannot reach those behind it.
+      const working = capture.working
+        .filter((name) => capture.checkpoint.gate?.names.includes(name) ?? true)
+        .filter((name) => !capture.waiting.some(({ object }) => object.name === name));
       return awaitServices(run, plan, objects, working);
     }
-    if (post.wait_timeout) await awaitServices(run, plan, objects, []);
+    const applications = isCompose(post.set) ? objects.filter((one) => this.isApplication(one)) : [];
+    const others = objects.filter((one) => !applications.includes(one));
+    await awaitStarted(run, plan, applications, post.wait_timeout ?? 0);
+    if (post.wait_timeout) await awaitServices(run, plan, others, []);
     await awaitUnproven(run, held, objects);
+  }
+
+  private isApplication({ kind, project, name }: ApplyObject): boolean {
+    return kind === 'instance' && isApplication(this.store.readNow((view) => findInstance(view, project, name))?.config ?? {});
   }
 
   private async conclude(run: Run, held: HeldStack, job: Job): Promise<void> {
@@ -160,11 +173,13 @@ export class ApplyWorkflow {
 const firstDeletionOf = ({ changes }: ApplyPlan): number => changes.findLastIndex(({ action }) => action !== 'delete') + 1;
 
 /** Makes the changes that a rollback can take back. */
-async function update(run: Run, { plan }: Update): Promise<void> {
+async function update(run: Run, plan: ApplyPlan, capture: Capture): Promise<void> {
   await run.steps.prepare(plan.prepare ?? []);
-  for (const change of plan.changes.slice(0, firstDeletionOf(plan))) {
+  const changes = plan.changes.slice(0, firstDeletionOf(plan));
+  for (const [index, change] of changes.entries()) {
     run.progress(`Updating ${applyTitle(change)}`);
     await run.steps.carryOut(change);
+    await startRestarted(run, capture, startedBy(changes.slice(index + 1)));
   }
 }
 

@@ -46,10 +46,10 @@ export interface KeptData {
   readonly sources: readonly string[];
 }
 
-/** The instances that take no requests from outside their stack until the verdict of an update (decision 138). */
+/** The instances that take requests only from each other until the verdict of an update (decision 138). */
 export interface Gate {
   readonly names: readonly string[];
-  /** Those of them whose routes the trial needs. */
+  /** Always empty. Members of release 0.5.0 read it. */
   readonly withOpenRoutes: readonly string[];
 }
 
@@ -66,6 +66,8 @@ export interface Checkpoint {
   readonly addedVolumes: readonly ApplyName[];
   /** Names of the instances that ran. */
   readonly running: readonly string[];
+  /** Those of them that were not unhealthy. A rollback checks that they work again. */
+  readonly working?: readonly string[];
   /** Names of the instances that were stopped for it. Release 0.3.0 stored none of the optional fields. */
   readonly stopped?: readonly string[];
   /** The IDs of the jobs that had succeeded. A snapshot's restore does not bring that back. */

@@ -22,7 +22,7 @@ import { demandReferences } from '../../../core/access/referenced-objects.js';
 import { ConfigChecks } from '../../../instances/admission/config-checks.js';
 import { rootVolumeOf } from '../../../instances/core/root-volume.js';
 import { refuseTakenAddresses } from '../../../instances/devices/nic/nic-conflicts.js';
-import { unkeptPaths } from '../../../instances/oci/image-volumes.js';
+import { hasDataOnRoot, unkeptPaths } from '../../../instances/oci/image-volumes.js';
 import { editedInstance, putOf } from '../../../instances/update/edited-instance.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { editOf, editStep } from '../../../projects/stacks/differences.js';
@@ -94,7 +94,7 @@ export class InstanceKind implements Kind {
     const image = imageChange(scene, stored, wanted);
     const fresh = image === undefined ? await freshRootSource(scene, this.images, { stored, edited, wanted }) : undefined;
     const isRebuilt = image !== undefined || fresh !== undefined;
-    const deletesData = isRebuilt && (!isApplication(stored.config) || unkeptPaths(stored).length > 0);
+    const deletesData = isRebuilt && hasDataOnRoot(stored);
     const isForeign = stored.config[APPLY_KEYS.image] === undefined;
     if (isRebuilt) await this.requireRebuildable(scene, stored, wanted, { deletesData, isFresh: fresh !== undefined });
     else if (isForeign && wanted.source !== null && wanted.source.fingerprint !== stored.config['volatile.base_image'])
@@ -239,7 +239,7 @@ function rebuildSteps(scene: Scene, { stored, edited, wanted }: Versions, kept: 
     x_update: true,
     x_keep: kept,
     // The paths that the plan names, and those whose data stays in a volume that it detaches.
-    x_discard: [...new Set([...unkeptPaths(stored), ...unkeptPaths(edited)])],
+    x_discard: [...new Set([...unkeptPaths(stored), ...unkeptPaths(edited), ...only(!isApplication(stored.config), '/')])],
     x_wait_timeout: scene.facts.waitSeconds,
   };
   // Updates must go on following the tag, also if the image came by its digest.

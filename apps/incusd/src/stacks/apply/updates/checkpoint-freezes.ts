@@ -42,4 +42,4 @@ export class CheckpointFreezes {
   }
 }
 
-const membersOf = (services: readonly Service[]): number[] => [...new Set(services.map(({ instance }) => instance.nodeId))];
+export const membersOf = (services: readonly Service[]): number[] => [...new Set(services.map(({ instance }) => instance.nodeId))];

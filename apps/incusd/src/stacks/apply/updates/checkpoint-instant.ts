@@ -1,4 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { messageOf } from '@incus/base/fault.js';
 import type { ApplyName, ApplyObject, ApplyPlan } from '@incus/api/server/apply.js';
 import type { Checkpoint, Gate } from '@incus/db/repositories/stacks/stacks.repository.js';
 import { latestRevisionOf } from '@incus/db/repositories/stacks/stack-revisions.repository.js';
@@ -9,14 +10,16 @@ import type { HeldStack } from '../../../projects/stacks/held-stack.js';
 import { nameOf, objectUrl } from '../../../projects/stacks/object-names.js';
 import type { Run } from '../../../projects/stacks/stack-operations.js';
 import type { Service } from '../../../projects/stacks/stack-services.js';
-import { startSteps, stopStep } from '../kinds/instance-steps.js';
+import { stopStep } from '../kinds/instance-steps.js';
 import { hasCompleted, isRunning, isUp, type Observed, observe, servicesIn, snapshotName } from './checkpoint-objects.js';
-import { CheckpointFreezes } from './checkpoint-freezes.js';
+import { CheckpointFreezes, membersOf } from './checkpoint-freezes.js';
 import { storeIncomplete } from './checkpoint-record.js';
 import { forAll, takeSnapshot } from './checkpoint-requests.js';
 import { CheckpointTasks } from './checkpoint-tasks.js';
 import { memberOf, touches, writableMounts } from './covered-mounts.js';
 import { isStoppedBy, savesAtStop, withFollowers } from './stopped-services.js';
+import { startedBy } from './rollback-choice.js';
+import { startRestarted } from './service-trials.js';
 import type { UpdateScope } from './update-scope.js';
 import { forwardsOf } from '../../../projects/stacks/forward-rule.js';
 
@@ -43,8 +46,10 @@ export interface Capture {
   readonly waiting: readonly Observed[];
   /** See `RollbackChoice.gate`. */
   readonly gate: Gate | undefined;
-  /** They save their data only when they stop, or restart with one that does. */
-  readonly restarted: readonly Observed[];
+  /** The names of the services that the plan starts. */
+  readonly started: readonly string[];
+  /** See `RollbackChoice.restarting`; with those that save only when they stop, and their followers. Each leaves the list at its start. */
+  restarted: readonly Observed[];
   /** They are frozen if they still run. */
   writers: readonly Observed[];
 }
@@ -59,14 +64,14 @@ export class CheckpointInstant {
     record: (_, held, { checkpoint }) => storeIncomplete(held, checkpoint),
     draft: (run, held, { checkpoint }) => this.draft(run, held, checkpoint),
     stop: (run, _, { stopped }) => stopAll(run, stopped),
-    'close-gate': (_, held, capture) => closeGate(held, capture),
+    'close-gate': (run, held, capture) => this.closeGate(run, held, capture),
     'snapshot-roots': (run, _, { checkpoint }) => forAll(checkpoint.changed, (one) => takeSnapshot(run, one, checkpoint.snapshot)),
     'stop-stores': (run, _, { restarted }) => stopAll(run, restarted),
     freeze: (run, held, capture) => this.freeze(run, held, capture),
     'snapshot-volumes': (run, _, { checkpoint }) => snapshotVolumes(run, checkpoint),
     'copy-paths': (_, held, capture) => this.copyPaths(held, capture),
     thaw: (_, held, { checkpoint, writers }) => this.freezes.thaw(held, checkpoint, writers),
-    'start-stores': (run, _, { restarted }) => startAgain(run, restarted),
+    'start-stores': (run, _, capture) => startRestarted(run, capture, capture.started),
     'sync-copies': (_, held, { checkpoint }) => this.tasks.run('release', held, checkpoint),
   };
 
@@ -81,15 +86,20 @@ export class CheckpointInstant {
     const { plan, objects, scope } = update;
     const services = await observe(run, servicesIn(this.store, held));
     const located = await this.withHostPaths(run, held, this.outline(run, held, update, services), services, scope.hostPaths);
-    const waiting = services.filter((one) => isRunning(one) && scope.waiting.includes(one.object.name));
-    const stopped = services.filter((one) => isStoppedBy(plan, one.instance) || waiting.includes(one));
+    const clients = services.filter((one) => isUp(one) && scope.waiting.includes(one.object.name));
+    const waiting = clients.filter(
+      ({ object }) => !plan.changes.some((one) => one.action === 'delete' && objectUrl(one) === objectUrl(object)),
+    );
+    const stopped = services.filter((one) => isStoppedBy(plan, one.instance) || clients.includes(one));
     const others = services.filter((one) => !stopped.includes(one));
     const writers = others.filter((one) => this.writesTo(located, one));
-    const stores = writers.filter((one) => savesAtStop(one.instance, objects));
+    const stores = others.filter(
+      (one) => scope.restarting.includes(one.object.name) || (writers.includes(one) && savesAtStop(one.instance, objects)),
+    );
     const restarted = withFollowers(stores, others.filter(isRunning));
-    const checkpoint = { ...located, stopped: [...(located.stopped ?? []), ...namesOf([...stopped, ...restarted])] };
     const working = namesOf(services.filter((one) => isUp(one) && isRunning(one) && one.state.x_health?.status !== 'unhealthy'));
-    return { checkpoint, working, stopped, waiting, gate: scope.gate, restarted, writers };
+    const checkpoint = { ...located, working, stopped: [...(located.stopped ?? []), ...namesOf([...stopped, ...restarted])] };
+    return { checkpoint, working, stopped, waiting, gate: scope.gate, started: startedBy(plan.changes), restarted, writers };
   }
 
   private outline(run: Run, held: HeldStack, { scope, plan, objects, before, stopped }: Update, services: readonly Observed[]): Checkpoint {
@@ -138,6 +148,22 @@ export class CheckpointInstant {
     await this.tasks.run('draft', held, checkpoint).finally(() => signal.removeEventListener('abort', cancel));
   }
 
+  /** After the stops, which let open requests end. If the gate does not close, the rollback keeps all data. */
+  private async closeGate(run: Run, held: HeldStack, capture: Capture): Promise<void> {
+    const { checkpoint, gate } = capture;
+    if (gate === undefined) return;
+    capture.checkpoint = { ...checkpoint, gate };
+    await storeIncomplete(held, capture.checkpoint);
+    try {
+      await forAll(membersOf(servicesIn(this.store, held)), (member) => this.tasks.run('confirmGate', held, { ...checkpoint, member }));
+    } catch (error) {
+      run.note(`A rollback restores no data, because the services cannot be closed to their clients: ${messageOf(error)}`);
+      const keeps = { volumes: checkpoint.volumes.map(({ id }) => id), sources: (checkpoint.hostPaths ?? []).map(({ source }) => source) };
+      capture.checkpoint = { ...checkpoint, keeps };
+      await storeIncomplete(held, capture.checkpoint);
+    }
+  }
+
   private async freeze(run: Run, held: HeldStack, capture: Capture): Promise<void> {
     capture.checkpoint = { ...capture.checkpoint, createdAt: clock.timestamp() };
     capture.writers = (await observe(run, capture.writers)).filter(isRunning);
@@ -155,24 +181,9 @@ async function stopAll(run: Run, services: readonly Service[]): Promise<void> {
   for (const { object, instance } of services.toReversed()) await run.steps.take(stopStep(object, instance));
 }
 
-/** After the stops, which let open requests end. */
-async function closeGate(held: HeldStack, capture: Capture): Promise<void> {
-  if (capture.gate === undefined) return;
-  capture.checkpoint = { ...capture.checkpoint, gate: capture.gate };
-  await storeIncomplete(held, capture.checkpoint);
-}
-
 /** One by one, because each takes the locks of its writers. */
 async function snapshotVolumes(run: Run, { volumes, snapshot }: Checkpoint): Promise<void> {
   for (const volume of volumes) await takeSnapshot(run, volume, snapshot);
-}
-
-/** They wait only for each other, because the update keeps other services down. */
-async function startAgain(run: Run, services: readonly Observed[]): Promise<void> {
-  const working = namesOf(services.filter(({ state }) => state.x_health?.status !== 'unhealthy'));
-  for (const { object } of services)
-    for (const step of startSteps({ ...object, depends_on: object.depends_on.filter((name) => working.includes(name)) }))
-      await run.finalSteps.take(step);
 }
 
 function newVolumesOf(services: readonly ApplyObject[], { changes }: ApplyPlan): ApplyName[] {

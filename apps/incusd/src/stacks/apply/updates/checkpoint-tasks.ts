@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { messageOf, notFound } from '@incus/base/fault.js';
+import { conflict, messageOf, notFound } from '@incus/base/fault.js';
 import { findNodeById } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Checkpoint } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -51,6 +51,7 @@ export class CheckpointTasks {
     if (member === this.thisMember.id) return (await this.here[action](task)) as Result<Name>;
     const node = this.store.readNow((view) => findNodeById(view, member));
     if (node === undefined) throw notFound('The cluster member of the stack was removed');
+    if (action === 'confirmGate' && !this.peers.gate.hasOn(node, 'closedNics')) throw conflict(`Member ${node.name} is not upgraded yet`);
     return (await this.peers.call(node, 'checkpointTask', task, { timeoutMs: TASK_MS_MAX })).result as Result<Name>;
   }
 

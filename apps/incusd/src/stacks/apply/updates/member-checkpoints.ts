@@ -12,6 +12,7 @@ import type { CheckpointTask } from '../../../core/member/checkpoint-task.js';
 import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { rootVolumeOf } from '../../../instances/core/root-volume.js';
+import { UpdateGates } from '../../../instances/ports/update-gates.js';
 import { activePath } from '../../../storage/core/usable-pool.js';
 import { refOf } from '../../../storage/core/volume-names.js';
 import { PoolMounts } from '../../../storage/pools/pool-mounts.js';
@@ -40,6 +41,7 @@ export class MemberCheckpoints {
     @Inject(PoolMounts) private readonly mounts: PoolMounts,
     @Inject(HostPathCopies) private readonly copies: HostPathCopies,
     @Inject(MemberFreezes) private readonly freezes: MemberFreezes,
+    @Inject(UpdateGates) private readonly gates: UpdateGates,
   ) {}
 
   examine({ paths }: CheckpointTask): Promise<ExaminedPath[]> {
@@ -53,6 +55,10 @@ export class MemberCheckpoints {
     this.drafts.set(task.set, drafts);
     drafts.work = this.fill(drafts, task);
     await drafts.work;
+  }
+
+  confirmGate(_task: CheckpointTask): Promise<void> {
+    return this.gates.confirm();
   }
 
   freeze({ set, instances }: CheckpointTask): Promise<void> {

@@ -11,7 +11,7 @@ interface Choice extends RollbackChoice {
 
 /** Tells the reader of a plan what a failure does to the data. @param updated The service that gets the notes about the whole stack. */
 export function choiceNotes(stack: Pick<StackRecord, 'project' | 'name'>, updated: ApplyName, choice: Choice): ApplyMessage[] {
-  const { keeps = { volumes: [], sources: [] }, volumes, hostPaths, waiting, gate } = choice;
+  const { keeps = { volumes: [], sources: [] }, volumes, hostPaths, waiting, restarting, gate, gateObstacle } = choice;
   const titlesOf = (isKept: boolean): string =>
     [
       ...volumes.filter(({ id }) => keeps.volumes.includes(id) === isKept).map(applyTitle),
@@ -23,17 +23,16 @@ export function choiceNotes(stack: Pick<StackRecord, 'project' | 'name'>, update
     restored &&
       `If the update fails, the rollback restores ${restored}. What was written during the update is then only in the copy rolled-back-DATE-TIME-ID. ${ROLLBACK_KEY}=keep on a service keeps its data`,
     kept &&
-      `If the update fails, the rollback keeps all writes to ${kept}, until you run "${rollbackCommand(stack)}". ${ROLLBACK_KEY}=restore on a service restores its data at once`,
-    gate === undefined
-      ? restored && 'Routes and ports stay open during the update, so a rollback also takes back writes that clients were told are stored'
-      : `Until the update has ended, the routes, ports and forwards of ${gate.names.join(', ')} take no requests, so that no confirmed write is taken back. Clients wait, at a route for up to 20 s`,
+      `If the update fails, the rollback keeps all writes to ${kept}, until you run "${rollbackCommand(stack)}"${gateObstacle ? '' : `. ${ROLLBACK_KEY}=restore on a service restores its data at once`}`,
+    gateObstacle && `The rollback restores no data, because clients could write during the update: ${gateObstacle}`,
+    gate &&
+      `Until the update has ended, ${gate.names.join(', ')} take no requests but those of each other, so that no confirmed write is taken back. Clients wait, at a route for up to 20 s`,
   ];
   const stop = `It stops until the changed services work, so that it confirms no write that a rollback discards. ${ROLLBACK_KEY}=keep prevents that`;
-  const open =
-    'Its routes stay open, because a health check or a service that depends on it names them. A rollback takes back what clients write through them';
+  const restart = 'It restarts before the update, so that the rollback point has what it keeps in memory, and no connection stays open';
   return [
-    ...messages.filter((message) => message !== '').map((message) => ({ ...updated, message })),
+    ...messages.flatMap((message) => (message ? { ...updated, message } : [])),
     ...waiting.map((name) => ({ ...updated, name, message: stop })),
-    ...(gate?.withOpenRoutes ?? []).map((name) => ({ ...updated, name, message: open })),
+    ...restarting.map((name) => ({ ...updated, name, message: restart })),
   ];
 }

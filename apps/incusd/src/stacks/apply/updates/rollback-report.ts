@@ -29,6 +29,16 @@ export function uncoveredOf(checkpoint: Checkpoint, mounts: readonly Mount[]): s
   return mounts.filter((mount) => !isCovered(mount)).map(mountTitle);
 }
 
+/** @param report Undefined if the update has failed before its first change. */
+export function withProblems(report: string | undefined, problems: readonly string[]): string | undefined {
+  if (problems.length === 0) return report;
+  const verdict = report?.replace(
+    /^The stack is back (as it was at|at its version of) (\S+)\./,
+    'The version of $2 is back, but does not work.',
+  );
+  return [...problems.map((problem) => problem.trimEnd()), ...(verdict === undefined ? [] : [verdict])].join('\n');
+}
+
 /** The last line of a rollback. */
 export function rollbackReport(stack: StackRecord, checkpoint: Checkpoint, outcome: Outcome): string {
   const { mounts, rescues, missing } = outcome;

@@ -7,20 +7,22 @@ import type { Store } from '@incus/db/store/store.js';
 import { hasStatus } from '@incus/client/api-error.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { objectUrl } from '../../../projects/stacks/object-names.js';
-import { startSteps } from '../kinds/instance-steps.js';
+import { dependencySteps, startStep } from '../kinds/instance-steps.js';
 import type { HeldStack } from '../../../projects/stacks/held-stack.js';
 import type { Run } from '../../../projects/stacks/stack-operations.js';
 import { deleteSnapshots, isUp, objectsIn, observe, servicesIn, snapshotName } from './checkpoint-objects.js';
 import { isRestored, pendingStepOf, ROLLBACK_STEPS, type RollbackStepName, storeArmed, storeRestored } from './checkpoint-record.js';
-import { rename } from './checkpoint-requests.js';
+import { forAll, rename } from './checkpoint-requests.js';
 import { restoreSource } from './stack-history.js';
 import type { Mount } from '../../../projects/stacks/workloads.js';
 import { CheckpointFreezes } from './checkpoint-freezes.js';
 import { CheckpointTasks } from './checkpoint-tasks.js';
 import { writableMounts } from './covered-mounts.js';
 import { type RescueState, RollbackData } from './rollback-data.js';
-import { rollbackReport, uncoveredOf } from './rollback-report.js';
+import { rollbackReport, uncoveredOf, withProblems } from './rollback-report.js';
 import { RollbackStops } from './rollback-stops.js';
+import { awaitWorking } from './service-trials.js';
+import { hasDataOnRoot } from '../../../instances/oci/image-volumes.js';
 
 export interface RollbackState extends RescueState {
   /** This attempt restores the open checkpoint. Each recovery decides that again. */
@@ -31,6 +33,8 @@ export interface RollbackState extends RescueState {
   readonly acceptsLoss?: boolean;
   /** For people, once the services run again. */
   readonly report?: string;
+  /** What is wrong with the services of the version that is back. */
+  readonly problems?: readonly string[];
 }
 
 type Held = HeldStack<RollbackState>;
@@ -73,7 +77,12 @@ export class StackRollback {
     // A further attempt needs new snapshots only if a service has run since the last one.
     const rescue = this.stops.affected(given, services).some(isUp) ? undefined : held.workflow.state.rescue;
     const uncovered = held.workflow.state.uncovered ?? uncoveredOf(given, this.mountsIn(held));
-    await held.workflow.save({ rescue, savesRoots, uncovered });
+    // Clients may have written to the root disk of a service that was not closed.
+    const hasOpenRoot = services.some(
+      ({ instance }) =>
+        given.changed.some(({ id }) => id === instance.id) && hasDataOnRoot(instance) && !given.gate?.names.includes(instance.name),
+    );
+    await held.workflow.save({ rescue, savesRoots: savesRoots || hasOpenRoot, uncovered });
     await this.data.check(run, held, given);
     run.progress('Rolling back');
     // Services that a later run has added or started run on.
@@ -101,7 +110,7 @@ export class StackRollback {
       if (report !== undefined) run.note(report);
     }
     // A later rollback in this workflow has a rescue and a report of its own.
-    await held.workflow.save({ acceptsLoss: false, rescue: undefined, rescueDirectory: undefined, report: undefined });
+    await held.workflow.save({ acceptsLoss: false, rescue: undefined, rescueDirectory: undefined, report: undefined, problems: undefined });
   }
 
   private async deleteAdded(run: Run, held: Held, { added }: Checkpoint): Promise<void> {
@@ -136,18 +145,30 @@ export class StackRollback {
     await storeRestored(held, checkpoint);
   }
 
-  /** A service that fails to start does not keep the others down. */
+  /** A service that fails does not keep the others down. Those that worked before the update must work again. */
   private async start(run: Run, held: Held, checkpoint: Checkpoint): Promise<void> {
     const hasRestored = isRestored(held.record.checkpoints);
     if (hasRestored) await held.holdMembers({ pausesRestarts: false });
     const running = checkpoint.running.filter((name) => hasRestored || checkpoint.stopped?.includes(name));
-    for (const { object } of servicesIn(this.store, held).filter((one) => running.includes(one.object.name)))
-      for (const step of startSteps({ ...object, depends_on: object.depends_on.filter((name) => running.includes(name)) }))
-        await run.finalSteps.take(step).catch((error: unknown) => {
-          // This daemon stops, or the member of the service is away. A recovery starts it.
-          if (hasStatus(error, 503)) throw error;
-          run.note(`After the rollback, ${object.name} has a problem: ${messageOf(error)}`);
-        });
+    const services = servicesIn(this.store, held).filter((one) => running.includes(one.object.name));
+    const problems = new Map<string, string>();
+    const noting = (name: string, work: Promise<unknown>): Promise<unknown> =>
+      work.catch((error: unknown) => {
+        // This daemon stops, or the member of the service is away. A recovery starts it.
+        if (hasStatus(error, 503)) throw error;
+        problems.set(name, `After the rollback, ${name} has a problem: ${messageOf(error)}`);
+      });
+    for (const { object } of services) {
+      const steps = dependencySteps({ ...object, depends_on: object.depends_on.filter((name) => running.includes(name)) });
+      // The check below reports a dependency that fails.
+      for (const step of steps) await Promise.allSettled([run.finalSteps.take(step)]);
+      await noting(object.name, run.finalSteps.take(startStep(object)));
+    }
+    if (hasRestored) run.progress('Checking the previous version');
+    const { working = running } = checkpoint;
+    const checked = services.filter(({ object }) => hasRestored && working.includes(object.name) && !problems.has(object.name));
+    await forAll(checked, (service) => noting(service.object.name, awaitWorking(run, run.finalSteps, service)));
+    if (problems.size > 0) await held.workflow.save({ problems: [...problems.values()] });
   }
 
   private async discard(run: Run, held: Held, checkpoint: Checkpoint): Promise<string | undefined> {
@@ -159,7 +180,8 @@ export class StackRollback {
     else await deleteSnapshots(this.store, run, held, { ...checkpoint, volumes: [] });
     if (rest !== undefined && former !== undefined) await this.tasks.discard(run, held, former);
     await held.update({ checkpoints: { last, rest: rest ?? former } });
-    return held.workflow.state.report;
+    const { report, problems = [] } = held.workflow.state;
+    return withProblems(report, problems);
   }
 
   private mountsIn(held: HeldStack): Mount[] {

@@ -11,8 +11,8 @@ import { IMAGE_VOLUME_DEVICE } from '../kinds/image-volumes.js';
 export const CHECKPOINT_KEY = 'user.compose.checkpoint';
 
 const MEMORY_STORE = /\b((redis|redis-stack|valkey|keydb)-server|dragonfly|mosquitto)\b/;
-/** It logs each write, or saves nothing and would come back empty. */
-const NEEDS_NO_STOP = /--appendonly\W+yes|--(save|dbfilename)[\s='"\\]*($|--)/;
+const LOGS_WRITES = /--appendonly\W+yes/;
+const SAVES_NOTHING = /--(save|dbfilename)[\s='"\\]*($|--)/;
 const SAVE_POINT = /--save\W+\d/;
 /** Where the images of these programs save. */
 const DATA_PATH = /^\/(data|mosquitto(\/data)?)\/?$/;
@@ -25,22 +25,34 @@ export function isStoppedBy({ prepare = [], changes }: ApplyPlan, { project, nam
   return steps.some(({ type, url }) => type === 'stop' && url === state);
 }
 
+const wantedOf = ({ name }: InstanceRecord, objects: readonly ApplyObject[]): ApplyObject | undefined =>
+  objects.find((one) => one.kind === 'instance' && one.name === name);
+
+const choiceOf = (instance: InstanceRecord, objects: readonly ApplyObject[]): string | undefined =>
+  wantedOf(instance, objects)?.config[CHECKPOINT_KEY] ?? instance.expandedConfig[CHECKPOINT_KEY];
+
+const commandOf = ({ expandedConfig: config }: InstanceRecord): string =>
+  `${config['oci.entrypoint'] ?? ''} ${config['oci.command'] ?? ''} ${config['environment.REDIS_ARGS'] ?? ''}`;
+
 /** @param objects Those of the update, which may be the one that adds the key. */
-export function savesAtStop(
-  { name, ephemeral, expandedConfig: config, expandedDevices }: InstanceRecord,
-  objects: readonly ApplyObject[],
-): boolean {
-  const wanted = objects.find((one) => one.kind === 'instance' && one.name === name);
-  if (ephemeral || wanted?.state === 'once') return false;
-  const choice = wanted?.config[CHECKPOINT_KEY] ?? config[CHECKPOINT_KEY];
+export function savesAtStop(instance: InstanceRecord, objects: readonly ApplyObject[]): boolean {
+  if (instance.ephemeral || wantedOf(instance, objects)?.state === 'once') return false;
+  const choice = choiceOf(instance, objects);
   if (choice === 'stop' || choice === 'freeze') return choice === 'stop';
-  const command = `${config['oci.entrypoint'] ?? ''} ${config['oci.command'] ?? ''} ${config['environment.REDIS_ARGS'] ?? ''}`;
-  if (!MEMORY_STORE.test(command) || NEEDS_NO_STOP.test(command)) return false;
-  const disks = Object.entries(expandedDevices).filter(
+  const command = commandOf(instance);
+  if (!MEMORY_STORE.test(command) || LOGS_WRITES.test(command) || SAVES_NOTHING.test(command)) return false;
+  const disks = Object.entries(instance.expandedDevices).filter(
     ([, disk]) => DATA_PATH.test(disk['path'] ?? '') && !isTrue(disk['readonly']) && (Boolean(disk['pool']) || isHostDataDisk(disk)),
   );
   // A mount that the owner has chosen shows that the program saves, whatever its settings are.
   return SAVE_POINT.test(command) || disks.some(([device]) => !SETTINGS_FILE.test(command) || !device.startsWith(IMAGE_VOLUME_DEVICE));
+}
+
+/** Its owner forbids a stop, or a stop would delete it or empty it. */
+export function mustStayUp(instance: InstanceRecord, objects: readonly ApplyObject[]): boolean {
+  if (instance.ephemeral || choiceOf(instance, objects) === 'freeze') return true;
+  const command = commandOf(instance);
+  return MEMORY_STORE.test(command) && !LOGS_WRITES.test(command) && !savesAtStop(instance, objects);
 }
 
 /** Adds those that restart with a store, such as users of its network namespace. @param running In the order of their starts. */

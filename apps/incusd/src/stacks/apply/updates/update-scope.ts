@@ -5,12 +5,16 @@ import type { ApplyChange, ApplyMessage, ApplyObject, ApplyPlan, ApplyPost } fro
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import { findNode } from '@incus/db/repositories/cluster/nodes.repository.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import { listNetworks } from '@incus/db/repositories/networks/networks.repository.js';
 import { findStack, type Kept, type KeptData } from '@incus/db/repositories/stacks/stacks.repository.js';
+import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import { customVolumeUsers, type VolumeUser } from '@incus/db/repositories/storage/volume-users.js';
 import type { View } from '@incus/db/store/store.js';
 import type { Caller } from '../../../core/access/caller.js';
+import type { NetworkKind } from '../../../instances/ports/gate-obstacles.js';
+import { networkFinder } from '../../../networks/core/network-devices.js';
 import { markPrefix, nameOf, objectUrl } from '../../../projects/stacks/object-names.js';
 import { mayRequest } from '../../../projects/stacks/request-rights.js';
 import { objectsOfStacks, type StackObject } from '../../../projects/stacks/stack-objects.js';
@@ -69,12 +73,12 @@ export function updateScope(
   const obstacle = obstacleTo(view, caller, [...volumes, ...changed]);
   const choices = hostPathChoices(view, services, objects);
   const hostPaths = [...choices.keys()].filter((source) => choices.get(source) === undefined);
-  const notesOf = (service: InstanceRecord): ApplyMessage[] => {
+  const notesOf = (service: InstanceRecord, stopping: readonly string[] = []): ApplyMessage[] => {
     const written = mounts.filter(({ instance }) => instance === service);
     const gaps = written.flatMap((mount) => gapOf(mount, volumes, choices) ?? []);
     const messages = gaps.length === 0 ? [] : [`A rollback does not cover ${gaps.join('; ')}`];
     const restartsAnyway = updates.some(({ name, restarts }) => restarts && name === service.name) || isStoppedBy(plan, service);
-    if (gaps.length < written.length && !restartsAnyway && savesAtStop(service, objects))
+    if (gaps.length < written.length && !restartsAnyway && !stopping.includes(service.name) && savesAtStop(service, objects))
       messages.push(`It restarts before the update, to save its data for a rollback. ${CHECKPOINT_KEY}=freeze prevents that`);
     return messages.map((message) => ({ kind: 'instance', name: service.name, project: service.project, pool: '', location: '', message }));
   };
@@ -83,8 +87,7 @@ export function updateScope(
     const message = `If the update fails, the data of the stack does not come back: ${obstacle}`;
     return { ...covered, ...RESTORES_ALL, notes: [{ ...nameOf(first), message }] };
   }
-  const notes = services.flatMap(notesOf);
-  if (keepsFailure) return { ...covered, ...RESTORES_ALL, notes };
+  if (keepsFailure) return { ...covered, ...RESTORES_ALL, notes: services.flatMap((one) => notesOf(one)) };
   const dataOf = (name: string): KeptData => {
     const present = mounts.filter(({ instance }) => instance.name === name);
     const wanted = objects.filter((one) => one.kind === 'instance' && one.name === name);
@@ -97,8 +100,12 @@ export function updateScope(
   };
   const described = servicesOf(view, caller.project, set, findStack(view, caller.project, set)?.written ?? {});
   const visible = described.filter(({ instance }) => services.some(({ id }) => id === instance.id));
-  const choice = chooseRollback({ plan, objects, services: visible, dataOf });
+  const finder = networkFinder(view, listNetworks(view, '', undefined));
+  const networkOf = (nic: ConfigMap): NetworkKind | undefined =>
+    finder(caller.project, nic) ?? objects.find(({ kind, name }) => kind === 'network' && name === nic['network']);
+  const choice = chooseRollback({ plan, objects, services: visible, dataOf, networkOf });
   const ofChoice = choiceNotes({ project: caller.project, name: set }, nameOf(first), { ...covered, ...choice });
+  const notes = services.flatMap((one) => notesOf(one, [...choice.waiting, ...choice.restarting]));
   return { ...covered, ...choice, notes: [...notes, ...ofChoice] };
 }
 
