@@ -30,7 +30,7 @@ const LONG_CONSTRUCTORS: Readonly<Record<string, number>> = {
   'apps/incusd/src/instances/migration/server/sink-refresh.ts': 7,
   'apps/incusd/src/instances/nbd/nbd.service.ts': 7,
   'apps/incusd/src/instances/startup/instance-autostart.ts': 9,
-  'apps/incusd/src/instances/startup/instance-handlers.ts': 7,
+  'apps/incusd/src/instances/startup/instance-handlers.ts': 8,
   'apps/incusd/src/storage/custom-volumes/held-volumes.ts': 7,
   'apps/incusd/src/storage/instance-volumes/instance-volumes.service.ts': 8,
   'apps/incusd/src/storage/pools/storage-pools.service.ts': 7,

@@ -205,6 +205,7 @@ import { ImageUpdatesController } from './rebuild/image-updates.controller.js';
 import { ImageUpdates } from './rebuild/image-updates.service.js';
 import { RunningRebuild } from './rebuild/running-rebuild.js';
 import { TrialRuns } from './rebuild/trial-runs.js';
+import { TrialVolumes } from './rebuild/trial-volumes.js';
 import { InterruptedUpdates } from './startup/interrupted-updates.js';
 import { RebuildWriter } from './rebuild/rebuild-writer.js';
 import { RecoveryWriter } from './recover/recovery-writer.js';
@@ -398,6 +399,7 @@ import { PathChecks } from './lifecycle/start/path-checks.js';
     ImageUpdates,
     RunningRebuild,
     TrialRuns,
+    TrialVolumes,
     InterruptedUpdates,
     RebuildWriter,
     ReplacementPlanner,
@@ -493,6 +495,7 @@ import { PathChecks } from './lifecycle/start/path-checks.js';
   ],
   exports: [
     KnownPaths,
+    UpdateGates,
     EndRecorder,
     FailedEnds,
     RunDrain,

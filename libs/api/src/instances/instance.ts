@@ -54,7 +54,10 @@ export interface InstanceRebuildPost {
   x_update?: boolean;
   /** Keys that keep their values, although the former OCI image had the same. */
   x_keep?: string[];
-  /** The `VOLUME` paths of the OCI image whose data an update may delete. It is refused if a different one is on the root disk. */
+  /**
+   * The `VOLUME` paths of the OCI image whose data an update may delete. It is refused if a different one is on the root disk.
+   * The update of a system container or a VM from its own source needs `/`.
+   */
   x_discard?: string[];
   /** Seconds that the new version of an update has to become healthy. 0: until its health check fails. Extension `x_apply_updates`. */
   x_wait_timeout?: number;

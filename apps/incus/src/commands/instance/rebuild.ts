@@ -2,6 +2,7 @@ import { messageOf } from '@incus/base/fault.js';
 import { StatusCode } from '@incus/api/values/envelope.js';
 import { isTrue } from '@incus/api/values/go-text.js';
 import type { Instance, InstanceRebuildPost } from '@incus/api/instances/instance.js';
+import { isApplication } from '@incus/api/instances/oci-config.js';
 import type { Operation } from '@incus/api/server/operation.js';
 import type { IncusClient } from '@incus/client/incus-client.js';
 import { path } from '@incus/client/incus-client.js';
@@ -25,11 +26,12 @@ export const rebuild = command({
 
 With --force or --update, a running instance gets its old root disk and configuration back if the new image does not start,
 exits at once or does not become healthy. Servers without the extension x_instance_updates cannot do that.
-Such an update is refused if it would delete the data in a VOLUME of an OCI image, unless --discard names its path.`,
+Such an update is refused if it would delete the data in a VOLUME of an OCI image, unless --discard names its path.
+For a system container or a VM, --update needs --discard /, because it erases the whole system.`,
   example: `incus rebuild web --update
-    Replace the root disk of web by the newest image of its own alias or tag.`,
+    Replace the root disk of the application container web by the newest image of its tag.`,
   flags: {
-    discard: listFlag('Path of a VOLUME of the OCI image whose data the update may delete'),
+    discard: listFlag('Path whose data the update may delete: a VOLUME of the OCI image, or / for a whole system'),
     'dry-run': dryRun,
     empty: boolFlag('Rebuild as an empty instance'),
     force: boolFlag('If an instance is running, stop it and then rebuild it', 'f'),
@@ -59,8 +61,10 @@ Such an update is refused if it would delete the data in a VOLUME of an OCI imag
     if (!flags.empty && image === undefined) throw new Error('You need to specify an image name or use --empty');
     const named = image && (await guessImage(cli, client, target.remote, image));
     if (flags.force && named !== undefined && (await client.hasExtension(UPDATES_EXTENSION))) {
+      // As in Incus, a rebuild from a named image is the request to erase a system.
+      const forced = { ...asUpdate, x_discard: [...asUpdate.x_discard, ...(isApplication(current.config) ? [] : ['/'])] };
       try {
-        return await rebuildFrom(cli, client, { ...target, send: (body) => send({ ...body, ...asUpdate }) }, named, current);
+        return await rebuildFrom(cli, client, { ...target, send: (body) => send({ ...body, ...forced }) }, named, current);
       } catch (error) {
         // During an upgrade, the member of the instance may not know `x_update` yet.
         if (!messageOf(error).endsWith('Instance must be stopped to be rebuilt')) throw error;

@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
+import { recordedSource } from '@incus/api/images/image-updates.js';
 import type { InstanceRebuildPost } from '@incus/api/instances/instance.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
@@ -11,7 +12,7 @@ import { OperationsService } from '../../core/operations/operations.service.js';
 import { requireImageDisks } from '../create/image-disks.service.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { ociImageKeys } from '../oci/image-keys.js';
-import { refuseDataLoss } from '../oci/image-volumes.js';
+import { refuseDataLoss, refuseLossOfSystem } from '../oci/image-volumes.js';
 import { RebuildPlanner } from './rebuild-planner.js';
 import { RebuildWriter } from './rebuild-writer.js';
 import { RunningRebuild } from './running-rebuild.js';
@@ -52,6 +53,7 @@ export class InstanceRebuildService {
     const { source, x_update: isUpdate = false, x_keep: kept = [], x_discard: discarded = [], x_wait_timeout: waitSeconds = 0 } = post;
     const local = await this.localImage(caller, post);
     this.requireRebuildable(instance, { isUpdate, discarded });
+    if (renewsImage(instance, post)) refuseLossOfSystem(instance, discarded);
     return this.operations.begin(caller, {
       description: 'Rebuilding instance',
       project: instance.project,
@@ -73,6 +75,7 @@ export class InstanceRebuildService {
     const image = await this.localImage(caller, post);
     const isRunning = this.runtime.isRunning(instance.id);
     if (isUpdate || !stopsFirst) this.requireRebuildable(instance, { isUpdate, discarded });
+    if (renewsImage(instance, post)) refuseLossOfSystem(instance, discarded);
     if (isRunning) refuseProtectedStart(instance);
     if (isRunning && !isUpdate && instance.ephemeral)
       throw invalid(`Instance "${instance.name}" is ephemeral, so the stop before its rebuild would delete it`);
@@ -110,15 +113,24 @@ export class InstanceRebuildService {
     if (image !== undefined) await this.images.used(instance.project, image.fingerprint);
   }
 
-  private async replace(instance: InstanceRecord, { caller, image, kept, waitSeconds, operation, signal }: Rebuild): Promise<void> {
+  private async replace(instance: InstanceRecord, rebuild: Rebuild): Promise<void> {
+    const { caller, image, isUpdate, kept, waitSeconds, operation, signal } = rebuild;
     const files = image === undefined ? undefined : await this.images.ensureLocal(image, operation);
-    const plan = await this.planner.plan(instance, image, await ociImageKeys(image, files), kept);
+    const imageKeys = await ociImageKeys(image, files);
+    const home = isUpdate && imageKeys && files ? await this.planner.keptHome(instance, files, kept) : undefined;
+    const plan = await this.planner.plan(instance, image, imageKeys, kept, home);
     if (files !== undefined && instance.type === 'virtual-machine')
       await requireImageDisks(files, instance.name, plan.after.expandedDevices);
     if (!this.runtime.isRunning(instance.id)) return this.writer.write(caller, plan, files, signal);
     operation.allowCancel(true);
     await this.running.write(caller, plan, files, signal, waitSeconds).finally(() => operation.allowCancel(false));
   }
+}
+
+/** A rebuild from a different image is a request to replace the system. One from its own source looks like an update of packages. */
+function renewsImage({ config }: InstanceRecord, { source, x_update: isUpdate }: InstanceRebuildPost): boolean {
+  const own = recordedSource(config);
+  return isUpdate === true && own !== undefined && own.server === source.server && own.alias === source.alias;
 }
 
 function requireImageType({ type }: InstanceRecord, image: SourceImage | undefined): void {

@@ -7,7 +7,8 @@ import { listInstanceSnapshotNames } from '@incus/db/repositories/instances/inst
 import { expand, inheritedBy, findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { IMAGE_CONFIG_KEY, isApplication } from '@incus/api/instances/oci-config.js';
-import { runtimeConfigOfVolume } from '@incus/drivers/image/packing/runtime-config.js';
+import { runtimeConfigOfImage, runtimeConfigOfVolume } from '@incus/drivers/image/packing/runtime-config.js';
+import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import { randomUUID } from 'node:crypto';
 import type { SourceImage } from '../images/image-source.port.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
@@ -16,6 +17,7 @@ import { IdMaps } from '../id-maps/id-maps.js';
 import { withImageDefaults } from '../core/image-defaults.js';
 import { idmapJson } from '../id-maps/id-map-json.js';
 import { withImageKeys, withImageRecord } from '../oci/image-keys.js';
+import { type KeptHome, keptHome } from '../oci/kept-home.js';
 import { SpecBuilder } from '../spec/spec-builder.js';
 import { ConfigChecks } from '../admission/config-checks.js';
 import { admit, layered } from '../admission/instance-admission.js';
@@ -28,6 +30,8 @@ export interface RebuildPlan {
   readonly after: InstanceRecord;
   readonly volume: InstanceVolume;
   readonly ownerUid: number;
+  /** The directory that the new root disk gets from the old one. */
+  readonly carried?: string | undefined;
 }
 
 /** Computes the configuration of a rebuilt instance, and checks that its volume may be replaced. */
@@ -55,25 +59,35 @@ export class RebuildPlanner {
       throw new Fault('internal', 'Cannot remove a volume that has snapshots', EVERYDAY);
   }
 
+  /** @param files Of an OCI image. @param kept The keys that the user sets. */
+  async keptHome(instance: InstanceRecord, files: ImageFiles, kept: readonly string[]): Promise<KeptHome | undefined> {
+    if (!isApplication(instance.config) || kept.includes('environment.HOME')) return undefined;
+    const volume = this.specs.volumeOf(instance);
+    await this.volumes.reach(volume);
+    const next = await runtimeConfigOfImage(files.metadataPath);
+    return next && keptHome(instance, this.volumes.path(volume), next);
+  }
+
   /** @param image Undefined: the instance becomes empty. @param imageKeys Those of an OCI image. @throws Fault */
   async plan(
     instance: InstanceRecord,
     image: SourceImage | undefined,
     imageKeys: ConfigMap | undefined,
     kept: readonly string[],
+    home: KeptHome | undefined,
   ): Promise<RebuildPlan> {
     const volume = this.specs.volumeOf(instance);
     const ownerUid = this.idMaps.rootUid(instance.type, instance.expandedConfig);
     const recorded = { ...instance, config: await this.recordedConfig(instance, volume) };
     const rebuilt = rebuiltConfig(recorded, image, idmapJson(this.idMaps.of(instance.type, instance.expandedConfig)));
-    const config = withImageKeys(rebuilt, instance.profileContents, imageKeys, kept);
+    const config = { ...withImageKeys(rebuilt, instance.profileContents, imageKeys, kept), ...home?.config };
     const own = withImageDefaults({ ...instance, config }, instance.profileContents, image);
     const after = { ...instance, ...layered(own, expand(own, inheritedBy(instance))) };
     await HostPaths.during((paths) =>
       this.store.readNow((view) => admit(view, this.checks, after, { before: instance, paths, trusted: after.config })),
     );
     await this.foreign.check(volume, { action: 'replace' });
-    return { instance, after, volume, ownerUid };
+    return { instance, after, volume, ownerUid, carried: home?.path };
   }
 
   /** Without a record, the volume tells which keys came from the former image. */

@@ -1,13 +1,16 @@
+import { join } from 'node:path';
 import { Inject, Injectable } from '@nestjs/common';
 import { setInstanceStateful, updateInstance, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
+import { carryDirectory } from '@incus/drivers/instance/lxc/initial-copy.js';
 import type { ImageFiles } from '@incus/drivers/storage/contract/images.js';
 import type { ChangeEffect } from '@incus/api/server/change-plan.js';
 import type { Caller } from '../../core/access/caller.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { type InstanceVolume, InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
+import { Settings } from '../../core/config/settings.js';
 import { StoreOf } from '../../core/store.port.js';
 import { eventOf } from '../core/instance-events.js';
 import type { RebuildPlan } from './rebuild-planner.js';
@@ -26,6 +29,7 @@ export class RebuildWriter {
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
     @InstanceVolumeTransfers private readonly transfers: InstanceVolumeTransfers,
+    @Settings private readonly settings: Settings,
   ) {}
 
   effects(caller: Caller, instance: InstanceRecord): ChangeEffect[] {
@@ -51,7 +55,7 @@ export class RebuildWriter {
 
   /** @param exchange Runs while the temporary volume exists. `replace` gives the instance's volume its content, and keeps the former. */
   async withNewContent(
-    { volume, ownerUid }: Pick<RebuildPlan, 'volume' | 'ownerUid'>,
+    { volume, ownerUid, carried }: Pick<RebuildPlan, 'volume' | 'ownerUid' | 'carried'>,
     files: ImageFiles | Fill | undefined,
     signal: AbortSignal,
     exchange: (replace: () => Promise<void>) => Promise<void>,
@@ -64,7 +68,14 @@ export class RebuildWriter {
       await this.volumes.create(made, files, ownerUid, () => undefined, signal);
       // The exchange syncs the pool, and a running instance is down for that time.
       await this.transfers.flush(made);
-      await exchange(() => this.snapshots.replace({ volume: made, snapshot: undefined }, volume, [], options));
+      await exchange(async () => {
+        if (carried !== undefined) await carryDirectory(this.settings.paths.sidecar, this.rootOf(volume), this.rootOf(made), carried);
+        await this.snapshots.replace({ volume: made, snapshot: undefined }, volume, [], options);
+      });
     });
+  }
+
+  private rootOf(volume: InstanceVolume): string {
+    return join(this.volumes.path(volume), 'rootfs');
   }
 }

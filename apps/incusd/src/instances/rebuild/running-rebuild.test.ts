@@ -4,14 +4,18 @@ import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/global
 import { Fault } from '@incus/base/fault.js';
 import type { ImageUpdate } from '@incus/api/images/image-updates.js';
 import type { Instance } from '@incus/api/instances/instance.js';
+import { getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { FakeDriver } from '@incus/drivers/instance/fake/fake.driver.js';
 import { type Answer, DaemonSlice } from '../../../../../test/fixtures/daemon-slice.js';
 import { unified } from '../../../../../test/fixtures/images-slice.js';
 import { StreamTree } from '../../../../../test/fixtures/stream-server.js';
 import { until } from '../../../../../test/fixtures/until.js';
+import type { Caller } from '../../core/access/caller.js';
+import { Trial } from '../core/trial.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { InstanceVolumeSnapshots } from '../../storage/instance-volumes/instance-volume-snapshots.port.js';
 import { InstanceVolumes } from '../../storage/instance-volumes/instance-volumes.port.js';
+import { UpdateGates } from '../ports/update-gates.js';
 import { TrialRuns } from './trial-runs.js';
 
 let slice: DaemonSlice;
@@ -34,7 +38,8 @@ const done = async (answer: Promise<Answer>): Promise<void> => expect(await slic
 const driver = (): FakeDriver => slice.get(InstanceRuntime).driver('container') as FakeDriver;
 const source = (): object => ({ type: 'image', server: tree.url, protocol: 'simplestreams', certificate: tree.certificate, alias: 'busy' });
 const publish = (): string => Object.values(tree.offer({ [`2026010${++versions}_0000`]: { metadata: unified(`v${versions}`) } })).join();
-const update = (): Promise<Answer> => slice.ask('POST', '/1.0/instances/web/rebuild', { source: source(), x_update: true });
+const update = (fields: object = { x_discard: ['/'] }): Promise<Answer> =>
+  slice.ask('POST', '/1.0/instances/web/rebuild', { source: source(), x_update: true, ...fields });
 const shown = (): Promise<Instance> => slice.ok('GET', '/1.0/instances/web');
 const updates = (query = ''): Promise<ImageUpdate[]> => slice.ok('GET', `/1.0/x-image-updates?${query}`);
 const marker = (): string => join(slice.dir, 'containers/web/marker');
@@ -70,6 +75,26 @@ test.each<[string, (fingerprint: string) => void]>([
   const before = await shown();
   spoil(publish());
   expect(await slice.outcome(await update())).toContain(message);
+  await expectUnchanged(before);
+});
+
+test('the update of a system container is refused unless the request gives up its root disk', async () => {
+  const before = await shown();
+  publish();
+  expect((await update({})).error).toMatch(/"web" would erase its root disk.* --discard \/$/);
+  await expectUnchanged(before);
+});
+
+test('a rollback says so if the previous version does not work either', async () => {
+  const before = await shown();
+  publish();
+  const exec = jest.spyOn(driver(), 'exec');
+  jest.spyOn(driver(), 'start').mockImplementationOnce(() => {
+    exec.mockRejectedValue(new Error('broken'));
+    throw new Error('no init');
+  });
+  expect(await slice.outcome(await update())).toContain('The previous version is back, but is unhealthy');
+  exec.mockRestore();
   await expectUnchanged(before);
 });
 
@@ -131,6 +156,40 @@ test('in a shared pool, a failed removal of the previous version is repeated whi
   expect(await slice.outcome(await update())).toContain('No space');
   await until(() => slice.local.journal.list().length === 0, 20_000, 'the removal');
   expect(runningImage()).toBe(image);
+});
+
+test('a rollback takes the volumes back, and the instance is closed to its clients until then', async () => {
+  const volume = '/1.0/storage-pools/pool/volumes/custom/tables';
+  const schema = join(slice.dir, 'storage-pools/pool/custom/default_tables/schema');
+  const { id } = slice.store.readNow((view) => getInstance(view, 'default', 'web'));
+  const isClosed = (): boolean => slice.get(InstanceRuntime).withClosedRoutes.has(id);
+  await slice.ok('POST', '/1.0/storage-pools/pool/volumes/custom', { name: 'tables' });
+  await slice.ok('PATCH', '/1.0/instances/web', { devices: { tables: { type: 'disk', pool: 'pool', source: 'tables', path: '/db' } } });
+  writeFileSync(schema, '1');
+  onCheckOf(publish(), () => {
+    writeFileSync(schema, '2');
+    return Promise.reject(new Error(isClosed() ? 'closed' : 'open'));
+  });
+  expect(await slice.outcome(await update())).toMatch(/unhealthy: closed.*runs again. Rolled back with it: volume pool\/tables/);
+  expect([readFileSync(schema, 'utf8'), isClosed()]).toEqual(['1', false]);
+  jest.restoreAllMocks();
+  jest.spyOn(slice.get(UpdateGates), 'obstacleOf').mockReturnValueOnce('uses the network of the host');
+  expect(await slice.outcome(await update())).toContain('Stop the instance, take snapshots');
+  await done(update());
+  expect(await slice.ok('GET', `${volume}/snapshots`)).toEqual([expect.stringContaining('rolled-back-')]);
+});
+
+test('a VM whose agent does not answer has not booted', async () => {
+  await done(slice.ask('POST', '/1.0/instances', { name: 'vm', type: 'virtual-machine', source: { type: 'none' }, start: true }));
+  const vm = slice.store.readNow((view) => getInstance(view, 'default', 'vm'));
+  const runs = slice.get(TrialRuns);
+  const machines = slice.get(InstanceRuntime).driver('virtual-machine');
+  const state = machines.state.bind(machines);
+  const caller = { project: 'default', signal: new AbortController().signal } as Caller;
+  const attempt = (): Promise<void> => runs.attempt(caller, vm, new Trial({}, vm.devices, 1), caller.signal).finally(() => runs.end(vm));
+  await attempt();
+  jest.spyOn(machines, 'state').mockImplementation(async (...args) => ({ ...(await state(...args)), processes: -1 }));
+  await expect(attempt()).rejects.toThrow('has not booted: its agent did not answer within 1 s');
 });
 
 test('with start protection, an update is refused before the instance is stopped', async () => {

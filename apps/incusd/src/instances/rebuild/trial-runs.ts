@@ -15,6 +15,9 @@ import { ownStopMs } from '../lifecycle/power-actions.js';
 import { PowerMachine } from '../lifecycle/power-machine.js';
 
 const LOOK_MS = 50;
+const AGENT_LOOK_MS = 250;
+const BOOT_SECONDS = 300;
+const EXITED = 'has exited';
 /** A VM with cloud-init reboots once at its first start. */
 const REBOOTS_MAX = 3;
 const QUOTED_LINES = 10;
@@ -75,7 +78,7 @@ export class TrialRuns {
       await this.restarts.restart(caller, instance, KILL).catch((error: unknown) => {
         throw faultFrom('the new version did not start', error);
       });
-      if (await this.works(id, trial, signal)) return;
+      if (await this.works(instance, trial, signal)) return;
       if (trial.endedBy !== 'reboot') throw failure('the new version exited');
     }
     throw failure('the new version keeps rebooting');
@@ -91,18 +94,48 @@ export class TrialRuns {
     if (!this.runtime.isRunning(instance.id)) await this.restarts.restart(caller, instance, KILL);
   }
 
+  isWell({ id }: InstanceRecord): boolean {
+    return (this.health.of(id)?.status ?? 'healthy') === 'healthy';
+  }
+
+  /** After a rollback. @returns Why the guest does not work, as the words after "it". Undefined if it does */
+  async problemOfPrevious({ id }: InstanceRecord): Promise<string | undefined> {
+    const handle = this.runtime.handle(id);
+    const problem = await this.problemOf(id, 0, new AbortController().signal);
+    return problem ?? (this.runtime.handle(id) === handle ? undefined : EXITED);
+  }
+
   /** @returns False if the guest has ended. */
-  private async works(id: number, { waitSeconds }: Trial, signal: AbortSignal): Promise<boolean> {
-    for (const beganMs = performance.now(); this.runtime.isRunning(id); await clock.sleep(LOOK_MS)) {
-      if (signal.aborted) throw failure('it was cancelled');
-      if (this.runtime.isFailing(id)) throw failure('the new version hangs, or is paused by an error');
+  private async works(instance: InstanceRecord, { waitSeconds }: Trial, signal: AbortSignal): Promise<boolean> {
+    const problem = (await this.problemOf(instance.id, waitSeconds, signal)) ?? (await this.problemOfBoot(instance, waitSeconds, signal));
+    if (signal.aborted) throw failure('it was cancelled');
+    if (problem !== undefined && problem !== EXITED) throw failure(`the new version ${problem}`);
+    return problem === undefined;
+  }
+
+  private async problemOf(id: number, waitSeconds: number, signal: AbortSignal): Promise<string | undefined> {
+    for (const beganMs = performance.now(); this.runtime.isRunning(id) && !signal.aborted; await clock.sleep(LOOK_MS)) {
+      if (this.runtime.isFailing(id)) return 'hangs, or is paused by an error';
       const { status = 'healthy', last_check: last } = this.health.of(id) ?? {};
       const output = last?.output.trim() ?? '';
       const isLate = performance.now() - beganMs >= waitSeconds * 1000;
-      if (status === 'starting' && isLate && waitSeconds > 0) throw failure(`the new version is not healthy after ${waitSeconds} s`);
-      if (status === 'unhealthy' && isLate) throw failure(`the new version is unhealthy: ${last?.message}${output && ` (${output})`}`);
-      if (status === 'healthy' && performance.now() - beganMs >= this.shortestRunMs) return true;
+      if (status === 'starting' && isLate && waitSeconds > 0) return `is not healthy after ${waitSeconds} s`;
+      if (status === 'unhealthy' && isLate) return `is unhealthy: ${last?.message}${output && ` (${output})`}`;
+      if (status === 'healthy' && performance.now() - beganMs >= this.shortestRunMs) return undefined;
     }
-    return false;
+    return EXITED;
+  }
+
+  /** A VM also runs if its disk does not boot. Without a health check, only its agent shows that it has booted. */
+  private async problemOfBoot({ id, type }: InstanceRecord, waitSeconds: number, signal: AbortSignal): Promise<string | undefined> {
+    if (type !== 'virtual-machine' || this.health.of(id) !== undefined) return undefined;
+    const seconds = waitSeconds || BOOT_SECONDS;
+    for (const untilMs = performance.now() + seconds * 1000; performance.now() < untilMs; await clock.sleep(AGENT_LOOK_MS)) {
+      const spec = this.runtime.applied(id);
+      if (spec === undefined || signal.aborted) return EXITED;
+      const [state] = await Promise.allSettled([this.runtime.driver(type).state(spec, this.runtime.requireHandle(id))]);
+      if (state.status === 'fulfilled' && state.value.processes > 0) return undefined;
+    }
+    return `has not booted: its agent did not answer within ${seconds} s. For an image without the agent, stop the VM before you rebuild it`;
   }
 }

@@ -15,6 +15,7 @@ import { StoreOf } from '../../core/store.port.js';
 import { InstanceRuntime } from '../core/instance-runtime.js';
 import { volumeAt } from '../core/root-volume.js';
 import { WriterHolds } from '../snapshots/writer-holds.js';
+import { TrialVolumes } from '../rebuild/trial-volumes.js';
 import { InterruptedUpdates } from './interrupted-updates.js';
 
 export const INSTANCE_RECORDS = [
@@ -44,6 +45,7 @@ export class InstanceHandlers {
     @Inject(ExportFiles) private readonly exports: ExportFiles,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
+    @Inject(TrialVolumes) private readonly trialVolumes: TrialVolumes,
   ) {}
 
   all(): RecordHandlers<Kind> {
@@ -78,7 +80,7 @@ export class InstanceHandlers {
         blocksUse: () => true,
       },
       'instance-restore': restore,
-      'instance-update': { ...restore, undo: (record) => this.updates.end(record).then(() => this.undoRestore(record)) },
+      'instance-update': { ...restore, finish: (record) => this.finishUpdate(record), undo: (record) => this.undoUpdate(record) },
       'instance-snapshot': { lock, ...snapshotHandler<'instance-snapshot'>(({ volume }) => this.snapshotsOf(volume)) },
       'instance-snapshot-rename': { lock, ...snapshotRenameHandler<'instance-snapshot-rename'>(({ volume }) => this.snapshotsOf(volume)) },
       'instance-freeze': { lock, ...reconciling<'instance-freeze'>(async ({ volume }) => this.holds.thaw(this.instanceAt(volume))) },
@@ -100,6 +102,19 @@ export class InstanceHandlers {
     if (this.store.readNow((view) => this.volumes.isOwned(view, from))) return;
     await this.exports.followIfFree(instancePlace(volumeAt(from).key), instancePlace(volumeAt(to).key));
     await this.volumes.finishRename(volumeAt(from), volumeAt(to));
+  }
+
+  private async finishUpdate({ volume, generation }: JournalRecord<'instance-update'>): Promise<void> {
+    await this.snapshots.finishRestore(volumeAt(volume));
+    const instance = this.instanceAt(volume);
+    if (instance !== undefined) await this.trialVolumes.release(instance, generation);
+  }
+
+  private async undoUpdate(record: JournalRecord<'instance-update'>): Promise<void> {
+    const hasRunOn = await this.updates.end(record);
+    await this.undoRestore(record);
+    const instance = this.instanceAt(record.volume);
+    if (instance !== undefined) await this.trialVolumes.restore(instance, record.generation, hasRunOn);
   }
 
   private async undoRestore({ volume }: Restore): Promise<void> {

@@ -32,17 +32,19 @@ export class InterruptedUpdates {
     this.interrupted = new Set(records.map(({ generation }) => generation));
   }
 
-  /** Kills the new version of an interrupted update that was not committed. Its files may be replaced afterwards. */
-  async end({ volume, generation }: JournalRecord<'instance-update'>): Promise<void> {
+  /** Kills the new version of an interrupted update that was not committed. Its files may be replaced afterwards. @returns Whether it ran */
+  async end({ volume, generation }: JournalRecord<'instance-update'>): Promise<boolean> {
     const instance = this.store.readNow((view) => findInstance(view, volume.project, volume.name));
-    if (instance === undefined || !this.interrupted.has(generation)) return;
+    if (instance === undefined || !this.interrupted.has(generation)) return false;
     this.log.warn({ instance: instance.name, project: instance.project }, 'an update was interrupted; restoring the previous version');
     await this.guests.findAgain(instance);
-    if (this.runtime.isRunning(instance.id)) await this.stops.interrupt(instance, KILL, { reason: 'update', caller: undefined });
+    const hasRunOn = this.runtime.isRunning(instance.id);
+    if (hasRunOn) await this.stops.interrupt(instance, KILL, { reason: 'update', caller: undefined });
     this.interrupted.delete(generation);
     this.ended.push(instance);
     // A late recovery holds the instance's lock, so this start follows it.
     if (this.stopping !== undefined) this.startAgain(this.stopping);
+    return hasRunOn;
   }
 
   /** In the background. These instances ran before their update, so `boot.autostart=false` does not keep them stopped. */

@@ -8,7 +8,8 @@ import { attachmentsOf, isOfRunning } from '@incus/db/repositories/storage/volum
 const EVACUATION_ADVICE = '. An instance that an evacuation has stopped counts as running until you run "incus stop" for it';
 
 /** Whether an instance that runs, on whichever member, attaches the custom volume. The database knows of all of them. */
-export const isUsedByRunning = (view: View, volume: Omit<VolumeKey, 'type'>): boolean => attachmentsOf(view, volume).some(isOfRunning);
+export const isUsedByRunning = (view: View, volume: Omit<VolumeKey, 'type'>, exceptId?: number): boolean =>
+  attachmentsOf(view, volume).some((one) => isOfRunning(one) && one.instance.id !== exceptId);
 
 /** Its processes would resume over different files. @throws Fault `invalid` if a container with a saved state attaches the volume */
 export function requireNoSavedUser(view: View, volume: Omit<VolumeKey, 'type'>): void {

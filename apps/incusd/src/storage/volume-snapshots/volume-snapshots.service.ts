@@ -141,11 +141,21 @@ export class VolumeSnapshotsService {
   async restore(caller: Caller, named: NamedVolume, name: string): Promise<void> {
     requireCustom(named);
     if (name.includes('/')) throw invalid('Invalid snapshot name');
-    const { driver, spec } = this.mounts.usable(named.pool);
-    const found = await this.store.read((view) => this.findVolume(caller, view, named));
+    this.mounts.usable(named.pool);
+    await this.restoreVolume(caller, await this.store.read((view) => this.findVolume(caller, view, named)), name);
+  }
+
+  /** For an update that has stopped this user of the volume, whose row still says that it runs. */
+  restoreForStopped(volume: StorageVolumeRecord, name: string, instanceId: number): Promise<void> {
+    return this.restoreVolume(undefined, volume, name, instanceId);
+  }
+
+  private async restoreVolume(caller: Caller | undefined, found: StorageVolumeRecord, name: string, stoppedId?: number): Promise<void> {
+    const { driver, spec } = this.mounts.usable(found.pool);
+    const { signal } = caller ?? new AbortController();
     const restore = async (volume: StorageVolumeRecord): Promise<void> => {
-      await this.store.read((view) => requireRestorable(view, volume, name));
-      const apply = (): Promise<void> => driver.snapshots.restore(spec, snapshotRef(volume, name), caller.signal);
+      await this.store.read((view) => requireRestorable(view, volume, name, stoppedId));
+      const apply = (): Promise<void> => driver.snapshots.restore(spec, snapshotRef(volume, name), signal);
       const rows = async (tx: Tx): Promise<void> => {
         const path = addressOf(volume);
         tx.emit(lifecycleEvent(caller, { action: 'storage-volume-restored', path, project: volume.project, context: { snapshot: name } }));
@@ -185,9 +195,9 @@ const shown = ({ project }: Caller, named: NamedVolume, snapshot: string): Opera
   resources: { storage_volume_snapshots: [link(project, ...addressOf(named), 'snapshots', snapshot)] },
 });
 
-function requireRestorable(view: View, volume: StorageVolumeRecord, snapshot: string): void {
+function requireRestorable(view: View, volume: StorageVolumeRecord, snapshot: string, stoppedId?: number): void {
   requireNoSavedUser(view, volume);
-  if (isUsedByRunning(view, volume))
+  if (isUsedByRunning(view, volume, stoppedId))
     throw new Fault('internal', `Cannot restore custom volume used by running instances${adviceOnUsers(view, volume)}`, {
       ...EVERYDAY,
       ...coded('in-use'),

@@ -276,6 +276,22 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     find: removed('apply.rewind_all', 26, (facts) => stacksOf(servicesOf(facts))),
   },
   {
+    title: 'An update restarts the databases of a changed service',
+    action: 'Set user.compose.rollback=keep on each database that must stay open during the updates of others.',
+  },
+  {
+    title: 'A first apply waits for its services',
+    action: 'Give --wait-timeout to scripts that start a service which is slow to become healthy.',
+  },
+  {
+    title: 'The update of a system needs --discard',
+    action: 'Add --discard / to scripts that run "incus rebuild --update" for a system container or a VM.',
+  },
+  {
+    title: 'The HOME of an image holds',
+    action: 'Delete the cached images that set HOME. Move the files of their containers from the home of the user to that of the image.',
+  },
+  {
     title: 'Rollbacks and restores include host paths',
     action: 'Give source.backup=false to each disk that they must leave alone.',
     find: removed('instances.keep_host_paths', 25, (facts) => disksOf(servicesOf(facts), isRewoundPath)),
