@@ -113,9 +113,10 @@ test('a deleted instance comes back with its volumes, and an earlier backups.kee
   incus.ok('start db');
   expect(notes('db')).toEqual(['tuesday', 'tuesday', 'tuesday']);
   expect(incus.backups('r', 'db')).toHaveLength(3);
-  expect(said('backup restore r db beside')).toContain('Volume "logs" of disk "logs" is not restored');
-  expect(volumes()).toEqual(['beside-data', 'data', 'logs']);
+  incus.ok('backup restore r db beside');
+  expect(volumes()).toEqual(['beside-data', 'beside-logs', 'data', 'logs']);
   incus.ok('delete beside');
+  incus.ok('storage volume delete default beside-logs');
 });
 
 test('a drill boots the set without touching the original, and a failed one is a finding', () => {

@@ -274,7 +274,7 @@ test('a restart that fails is tried again, also by the next daemon', async () =>
   incus('start', 'retried');
   renameSync(source, `${source}.away`);
   writeFileSync(`${source}.away/end`, '');
-  await until(() => incus('query', '/1.0/warnings?recursion=1').includes('Failed to restart the instance'), 20_000, 'the warning');
+  await until(() => incus('query', '/1.0/warnings?recursion=1').includes('Missing source path'), 20_000, 'the warning');
   expect(configOf('retried')[EXIT_STATUS]).toBe('7');
   await daemon.crash();
   mkdirSync(source);

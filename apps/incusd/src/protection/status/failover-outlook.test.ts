@@ -43,7 +43,7 @@ const SPECIAL = [
   { devices: proxy('8063') },
   { config: SPREAD },
   { devices: nic('10:66:6a:00:00:01') },
-  { config: { 'replication.max_age': '1h' } },
+  { config: { 'replication.max_age': '5m' } },
 ];
 
 function newOutlook(): FailoverOutlook {
@@ -171,8 +171,10 @@ test('a commit with only an event plans no instance', async () => {
 
 test('a replica that passes replication.max_age is planned again without a commit', async () => {
   await look();
-  nowMs += 3_600_000;
+  nowMs += 300_000;
   expect(await look()).toEqual({ planned: ['a3'], held: ['a3'] });
+  nowMs += 600_000;
+  expect((await look()).held).toHaveLength(COUNT);
 });
 
 test('a change of a member or a pool plans all instances again', async () => {

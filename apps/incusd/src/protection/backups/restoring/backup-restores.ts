@@ -100,7 +100,8 @@ export class BackupRestores {
       nodeId: this.thisMember.id,
       pool: pool || this.sparePool(project, backup),
       devices,
-      isCopy: isCopy || (name !== backup.name && this.store.readNow((view) => findInstance(view, project, backup.name)) !== undefined),
+      isCopy,
+      hasOriginal: this.store.readNow((view) => findInstance(view, project, backup.name)) !== undefined,
       restored,
       onHost,
     };

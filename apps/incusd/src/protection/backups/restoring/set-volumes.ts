@@ -33,8 +33,10 @@ export interface SetTarget {
   readonly mode: 'new' | 'scratch' | number;
   /** In place: the IDs of the services of its stack, whose volumes go back too. */
   readonly services?: readonly number[];
-  /** It is a second instance of a service, or stands beside its original, and gets volumes of its own. */
+  /** It is a second instance of a service, and gets volumes of its own. */
   readonly isCopy?: boolean;
+  /** The instance of the backup still exists, so the new one does not attach its volumes. */
+  readonly hasOriginal?: boolean;
   /** For a service among others: where those before it have put the parts of the set, by their series. */
   readonly restored?: ReadonlyMap<string, Place> | undefined;
   /** The series of the host paths that go to the host. The others become volumes. */
@@ -163,7 +165,8 @@ function beside(facts: Facts, createdAt: string | undefined, isLeftOut: boolean)
     ownerOfDependent(view, volume) === undefined && (isNamed || part.backup === '' || isRelated(volume));
   const first = living ?? find(wanted);
   const usual = first === undefined || isNamed ? wanted : isUsable(first) ? first : spareOf(facts);
-  const needsSpare = facts.target.isCopy === true || (facts.isOwned && first === undefined);
+  const isOfOriginal = facts.target.hasOriginal === true && first !== undefined && !part.dependent;
+  const needsSpare = facts.target.isCopy === true || isOfOriginal || (facts.isOwned && first === undefined);
   const place = needsSpare && !isNamed && part.backup !== '' ? spareOf(facts) : usual;
   const volume = find(place);
   if (volume !== undefined && isUsable(volume)) {
