@@ -36,6 +36,10 @@ export const countsAsMounted = (world: World, key: string): boolean =>
 export const dependentsOf = (world: World, { dependents, disks }: Instance): Record<string, Volume> =>
   Object.fromEntries(Object.keys(dependents).map((disk) => [disk, get(world.volumes, get(disks, disk))]));
 
+/** By disk. Those that are dependent too. */
+export const attachedTo = (world: World, { disks }: Instance): Record<string, Volume> =>
+  Object.fromEntries(Object.entries(disks).flatMap(([disk, key]) => (key in world.volumes ? [[disk, get(world.volumes, key)]] : [])));
+
 export const isDependent = (world: World, key: string): boolean =>
   usersOf(world, key).some(({ dependents, disks }) => Object.keys(dependents).some((disk) => disks[disk] === key));
 

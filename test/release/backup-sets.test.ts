@@ -53,7 +53,9 @@ afterAll(async () => {
 });
 
 test('a renamed instance and volume keep their series, and a new one with the old name begins its own', () => {
-  expect(said('backup create r first')).toContain('does not hold these attached volumes: default/logs');
+  incus.ok('config set first backups.volumes=dependent');
+  incus.ok('backup create r first');
+  expect(incus.backups('r', 'first')[0]?.left_out).toEqual(['default/logs']);
   incus.ok('rename first db');
   incus.ok('storage volume rename default scratch data');
   incus.ok('config set db backups.volumes=attached backups.keep=100');
@@ -204,7 +206,7 @@ test('long paths of a running container come back, and directories that are nest
   expect(facts('long')).toBe(before);
 
   inRoot('long', `find . -name leaf -execdir mkdir -p ${'a/'.repeat(2000)} ';'`);
-  expect(said('backup create r long')).toMatch(/their paths are too long: "\/rootfs\/root\/ddd.*nested too deeply/);
+  expect(incus.refused('backup create r long')).toMatch(/their paths are too long: "\/rootfs\/root\/ddd.*nested too deeply/);
   expect(incus.ok('query /1.0/x-health')).toMatch(/The last backup of instance .{8} is not complete/);
   expect(said('backup drill r long')).toContain('the backup left some out');
   expect(said('backup restore r long deep')).toContain('the backup left some out');
@@ -212,7 +214,7 @@ test('long paths of a running container come back, and directories that are nest
 
   // The largest pack then belongs to the last archive alone.
   inRoot('long', `find . -name leaf -execdir dd if=/dev/urandom of=large bs=1M count=10 status=none ';'`);
-  incus.ok('backup create r long');
+  incus.refused('backup create r long');
   const packs = readdirSync(join(url, 'data'), { recursive: true, encoding: 'utf8' }).map((pack) => join(url, 'data', pack));
   rmSync(packs.sort((a, b) => statSync(b).size - statSync(a).size)[0] ?? '');
   expect(incus.ok('backup verify r --repair')).toContain('It cannot be read');

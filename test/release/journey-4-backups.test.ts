@@ -33,9 +33,7 @@ test('on the command line, the file comes back with its directory, and newer fil
   admin.write('password', BACKUP_PASSWORD);
   admin.ok(`${add.replace('DIRECTORY', await server.backupDisk('offsite'))} --password-file password`);
   const checksum = admin.ok(`incus exec web -- sh -c 'head -c 30000000 /dev/urandom >/data/large; sha256sum /data/large'`);
-  const key = shownIn(admin.ok('incus backup create offsite web'), /To include them, set (\S+)/);
-  expect(admin.refused(restore)).toContain('that is in "default/files", which it does not hold');
-  admin.ok(`incus config set web ${key} backups.repository=offsite backups.schedule=@daily; incus backup create offsite web`);
+  admin.ok('incus protection enable web');
 
   admin.ok(`incus exec web -- sh -c 'rm -r /data/2026; echo milk >/data/newer'`);
   expect(served('2026/orders')).toBeUndefined();
@@ -61,13 +59,8 @@ withBrowser('in the browser', () => {
       for (const link of ['web', 'Backups']) await follow(admin, link);
       await admin.sees('Scheduled backups need a repository');
     });
-    await step(admin, 'the data disk is left out', async () => {
-      await addRepository(admin, 'offsite', await server.backupDisk('offsite'));
-      await admin.sees('leave out the data in default/files');
-    });
     await step(admin, 'a schedule and a backup', async () => {
-      await admin.click('Include the volumes');
-      await admin.submit();
+      await addRepository(admin, 'offsite', await server.backupDisk('offsite'));
       await scheduleAndBackUp(admin);
     });
     await step(admin, 'the file is deleted', async () => {

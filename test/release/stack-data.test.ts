@@ -86,8 +86,8 @@ async function rollBack(stack: CorpusStack, server: TestDaemon): Promise<string>
 }
 
 async function restore(stack: CorpusStack, server: TestDaemon, empty: TestDaemon): Promise<string> {
-  ok(server, `backup create offsite --stack ${stack.name}`);
-  const said = (await stack.protection(server)).flatMap(({ restores }) => restores.flatMap(({ left_out }) => left_out));
+  const { status, stderr } = await server.run(['backup', 'create', 'offsite', '--stack', stack.name]);
+  const said = status === 0 ? [] : [stderr];
   await stack.remove(server);
   ok(empty, `backup restore offsite --stack ${stack.name} --start`);
   return verdictOf(await stack.withoutMarker(empty, 'before'), said);

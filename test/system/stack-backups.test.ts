@@ -89,9 +89,10 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-test('the backup and the status name a host path until the user has decided on it', () => {
-  expect(incus.ok('backup create offsite --stack shop')).toContain(`It is partial, without ${media}`);
-  expect(incus.ok('protection list -f csv -c nrE')).toMatch(/^db,[^(,]+,$[^]*^web,.* \(PARTIAL\),offsite: Leaves out .*media$/m);
+test('the backup fails, and the status names a host path, until the user has decided on it', () => {
+  expect(incus.refused('protection enable shop')).toContain('incus config device set web media source.backup=true');
+  expect(incus.refused('backup create offsite --stack shop')).toContain(`is stored, but incomplete. It lacks ${media}: It is neither`);
+  expect(incus.ok('protection list -f csv -c nrE')).toMatch(/^db,.* \(SAME DISK\),[^]*^web,.* \(PARTIAL\),"offsite: Leaves out .*media$/m);
   incus.ok('config device set web media source.backup=false');
   expect(incus.ok('protection list -f csv -c nrE')).not.toContain('PARTIAL');
   expect(incus.ok('backup file pull offsite db /data/day -')).toContain('monday');

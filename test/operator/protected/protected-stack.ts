@@ -108,9 +108,14 @@ export class ProtectedStack {
 
   /** By the name of the stack, or by those of its services. */
   async protect(isByStack = this.random.chance(0.5)): Promise<void> {
-    if (isByStack) await this.incus(`protection enable shop --schedule ${SCHEDULE}`);
-    else await this.incus(`protection enable ${this.file.map(instanceOf).join(' ')}`).then(() => this.scheduleOnService());
+    if (isByStack) await this.enable();
+    else await this.incus(`protection enable ${this.file.map(instanceOf).join(' ')} --no-backups`).then(() => this.scheduleOnService());
     await this.promise();
+  }
+
+  private async enable(): Promise<void> {
+    const said = await this.incus(`protection enable shop --schedule ${SCHEDULE}`);
+    if (said.includes('Make a backup of stack')) this.backup = this.content;
   }
 
   async scheduleOnService(): Promise<void> {

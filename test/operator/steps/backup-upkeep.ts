@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
 import type { FollowUp } from '../follow-up.js';
-import { countsAsMounted, dependentsOf, isDependent, isInService, isMounted, stopped } from '../relations.js';
+import { attachedTo, countsAsMounted, isDependent, isInService, isMounted, stopped, usersOf } from '../relations.js';
 import { ANY, get, instanceKey, isEmpty, REPOSITORY, requireThat, type SavedInstance, type Volume, volumeKey } from '../world.js';
 import { nameOfVolume, requireRepository, restorableVolumes, withRepository } from './backups.js';
 import { blockVolumeReason, lacksProfile } from './exports.js';
@@ -19,8 +19,9 @@ const keysOf = (volumes: Record<string, Volume>): object =>
 function restoreInPlace(choice: Choice): Step {
   const { instance: chosen, volumes } = ownBackup(choice);
   const key = instanceKey(chosen);
-  const present = dependentsOf(choice.world, get(choice.world.instances, key));
-  requireThat(isDeepStrictEqual(keysOf(present), keysOf(volumes)), 'the dependent volumes of the backup');
+  const present = attachedTo(choice.world, get(choice.world.instances, key));
+  requireThat(isDeepStrictEqual(keysOf(present), keysOf(volumes)), 'the volumes of the backup');
+  requireThat(isDeepStrictEqual(get(choice.world.instances, key).dependents, chosen.dependents), 'the dependent volumes of the backup');
   // The model does not know whether the other devices of a backup still lead anywhere.
   const canStart = Object.keys({ ...chosen.disks, ...chosen.nics }).every((device) => device in volumes);
   return {
@@ -31,7 +32,8 @@ function restoreInPlace(choice: Choice): Step {
       const saved = get(archive.instanceBackups, key);
       const { marker, note, disks, nics, dependents } = structuredClone(saved.instance);
       for (const [disk, volume] of Object.entries(saved.volumes)) {
-        get(world.volumes, volumeKey(volume)).marker = volume.marker;
+        const isOwn = usersOf(world, volumeKey(volume)).every((user) => instanceKey(user) === key);
+        if (isOwn) get(world.volumes, volumeKey(volume)).marker = volume.marker;
         disks[disk] = volumeKey(volume);
       }
       Object.assign(canStart ? get(world.instances, key) : stopped(world, key), { marker, note, disks, nics, dependents, routes: ANY });
@@ -102,7 +104,7 @@ async function backupIds(then: FollowUp, project: string): Promise<string[]> {
 /** Afterwards the backup before it is the latest again. */
 function protectAndDelete(choice: Choice): Step {
   const { key, ...instance } = choice.instance();
-  requireThat(isEmpty(instance.dependents), 'a backup without volumes');
+  requireThat(isEmpty(instance.disks), 'a backup without volumes');
   const backup = (verb: string, name = ''): string => `backup ${verb} ${REPOSITORY} ${name} ${inProject(instance)}`;
   return {
     ...UNINTERRUPTED,

@@ -1,5 +1,5 @@
-/** Backups in a repository. They hold the dependent volumes of an instance, but no snapshots. */
-import { dependentsOf, putInstance, putVolume } from '../relations.js';
+/** Backups in a repository. They hold all volumes of an instance, but no snapshots. */
+import { attachedTo, putInstance, putVolume } from '../relations.js';
 import {
   add,
   type Archive,
@@ -15,7 +15,7 @@ import {
   type Volume,
   type World,
 } from '../world.js';
-import { copyDependents, copyOf, namingFlags } from './copies.js';
+import { copyOf } from './copies.js';
 import { reasonsAgainstRestore, restored } from './exports.js';
 import { type Choice, inProject, onMember, type Step, type StepKind } from './step.js';
 
@@ -77,17 +77,33 @@ export const deleteRepository = (): Step => ({
   isAlone: true,
 });
 
-export const restoreInstanceBackup = ({ instance: saved, volumes }: SavedInstance, place: Place): Step => ({
-  command: `backup restore ${REPOSITORY} ${saved.name} ${place.name} ${restoringTo(place)} ${namingFlags(saved, place.name)} ${inProject(saved)}`,
-  effect(world, archive) {
-    requireRepository(world);
-    const latest = get(archive.instanceBackups, instanceKey(saved));
-    const copy = restored(latest.instance, place);
-    putInstance(world, copy);
-    copyDependents(world, copy, latest.volumes, saved);
-  },
-  mayFail: (world) => reasonsAgainstRestore(world, { instance: saved, volumes }, place),
-});
+/** By disk, the names under which a restore creates the volumes. Two disks of one volume get the same. */
+function newNames(volumes: Record<string, Volume>, instance: string): Record<string, string> {
+  const firstDiskOf = (volume: Volume): string =>
+    Object.entries(volumes).find(([, one]) => volumeKey(one) === volumeKey(volume))?.[0] ?? '';
+  return Object.fromEntries(Object.entries(volumes).map(([disk, volume]) => [disk, `${instance}-${firstDiskOf(volume)}`]));
+}
+
+/** Each volume of the instance comes back with its marker, although no key has asked for that. */
+export function restoreInstanceBackup({ instance: saved, volumes }: SavedInstance, place: Place): Step {
+  const names = newNames(volumes, place.name);
+  const flags = Object.entries(names).map(([disk, name]) => `--device ${disk},source=${name}`);
+  return {
+    command: `backup restore ${REPOSITORY} ${saved.name} ${place.name} ${restoringTo(place)} ${flags.join(' ')} ${inProject(saved)}`,
+    effect(world, archive) {
+      requireRepository(world);
+      const latest = get(archive.instanceBackups, instanceKey(saved));
+      const copy = restored(latest.instance, place);
+      putInstance(world, copy);
+      for (const [disk, source] of Object.entries(latest.volumes)) {
+        const volume = { ...source, name: names[disk] ?? source.name, project: copy.project, member: copy.member, snapshots: {} };
+        if (!Object.values(copy.disks).includes(volumeKey(volume))) putVolume(world, volume);
+        copy.disks[disk] = volumeKey(volume);
+      }
+    },
+    mayFail: (world) => reasonsAgainstRestore(world, { instance: saved, volumes }, place),
+  };
+}
 
 export const restoreVolumeBackup = (saved: Place, place: Place): Step => ({
   command: `backup restore ${REPOSITORY} --volume ${saved.pool}/${saved.name} ${place.name} ${restoringTo(place)} ${inProject(saved)}`,
@@ -119,7 +135,7 @@ export const BACKUP_STEPS: Record<string, StepKind> = {
         effect(world, archive) {
           requireRepository(world);
           const instance = get(world.instances, key);
-          const volumes = structuredClone(dependentsOf(world, instance));
+          const volumes = structuredClone(attachedTo(world, instance));
           for (const volume of Object.values(volumes)) backUpVolume({ world, archive }, volume);
           archive.instanceBackups[key] = { instance: copyOf(instance, { snapshots: {} }), volumes };
         },

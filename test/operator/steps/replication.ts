@@ -53,7 +53,7 @@ export const REPLICATION_STEPS: Record<string, StepKind> = {
       requireThat(!isHindered && !isBroken(instance), 'an instance that can fail over');
       return {
         ...UNINTERRUPTED,
-        command: `protection enable ${instance.name} --members ${MEMBERS.join()} --interval 5m ${inProject(instance)}`,
+        command: `protection enable ${instance.name} --members ${MEMBERS.join()} --interval 5m --no-backups ${inProject(instance)}`,
         effect: (world) => get(world.instances, key),
         async followUp(then) {
           // The model does not predict healing.

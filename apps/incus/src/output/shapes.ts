@@ -102,7 +102,7 @@ export const SHAPES = {
   InstanceCopy: 'member:s status:s taken_at:*s age_seconds:*i sent_bytes:i duration_seconds:f error:s',
   Protection: 'type:s name:s project:s pool:s location:s failover:FailoverProtection restores:[]RestoreProtection',
   FailoverProtection: 'status:s member:s loses_seconds:*i reason:s proven_at:*s',
-  RestoreProtection: 'repository:s restorable_to:*s backup:s problem:s left_out:[]s overdue:b proven_at:*s drill_error:s',
+  RestoreProtection: 'repository:s restorable_to:*s backup:s problem:s left_out:[]s same_disk:b overdue:b proven_at:*s drill_error:s',
   Failover: 'at:s from:s to:s copy_taken_at:s lost_seconds:i dropped_snapshots:[]s snapshot:s earlier_image:s?',
   InstancePut: 'architecture:s config:{}s devices:{}{}s ephemeral:b profiles:[]s restore:s? stateful:b description:s',
   InstanceRebuildPost: 'source:InstanceSource',

@@ -1,4 +1,6 @@
 import { type DynamicModule, Module } from '@nestjs/common';
+import { DataPlacesOf } from '../instances/exports/data-places.port.js';
+import { dataPlacesOf } from '../projects/stacks/data-places.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import type { Store } from '@incus/db/store/store.js';
 import { TrustStore } from '../core/access/trust.js';
@@ -110,6 +112,7 @@ export class FoundationModule {
       { provide: TrustStore.token, useValue: foundation.trust },
       { provide: LoginsOf.token, useValue: foundation.logins },
       { provide: AuditorOf.token, useValue: foundation.auditor },
+      { provide: DataPlacesOf.token, useValue: dataPlacesOf satisfies DataPlacesOf },
       { provide: DiskReserveOf.token, useValue: foundation.reserve },
       OwnInstances,
       ClusterInstances,

@@ -12,6 +12,7 @@ import { ProtectionService } from './status/protection.service.js';
 import { AddressPlanner } from './setup/address-planner.js';
 import { CopyPlaces } from './setup/copy-places.js';
 import { CopyPlanner } from './setup/copy-planner.js';
+import { BackupPlanner } from './setup/backup-planner.js';
 import { SetupPlanner } from './setup/setup-planner.js';
 import { ProtectionSetup } from './setup/setup.service.js';
 import { SetupWorkflow } from './setup/setup-workflow.js';
@@ -27,6 +28,7 @@ import { SetupWorkflow } from './setup/setup-workflow.js';
     CopyPlaces,
     CopyPlanner,
     ProtectionSetup,
+    BackupPlanner,
     SetupPlanner,
     SetupWorkflow,
     StackOperations,

@@ -1,6 +1,7 @@
 import { allowedDiskParent, blocks, isRestrictedProject, restriction } from '@incus/api/projects/project-restrictions.js';
 import { PATH_VOLUME_KEYS, type PathVolume, type StackData } from '@incus/api/server/stack-data.js';
 import { findStack } from '@incus/db/repositories/stacks/stacks.repository.js';
+import { jobPathsOf } from '@incus/db/repositories/stacks/stack-revisions.repository.js';
 import { getProject } from '@incus/db/repositories/projects/projects.repository.js';
 import { findVolumeById } from '@incus/db/repositories/storage/storage-volume-rows.js';
 import type { View } from '@incus/db/store/store.js';
@@ -15,7 +16,8 @@ import type { Service } from '../projects/stacks/stack-services.js';
 export function stackDataOf(view: View, caller: Caller, set: string, services: readonly Service[]): StackData {
   const { project } = caller;
   const names = services.map(({ instance }) => serviceNameOf(instance));
-  const written = mayHandleFiles(view, caller, set) ? findStack(view, project, set)?.written : undefined;
+  const hasFiles = mayHandleFiles(view, caller, set);
+  const written = hasFiles ? findStack(view, project, set)?.written : undefined;
   const remembered = Object.values(written ?? {}).flatMap(({ protection }) => protection?.disks ?? []);
   const { config } = getProject(view, project);
   const restricted = isRestrictedProject(config);
@@ -28,6 +30,7 @@ export function stackDataOf(view: View, caller: Caller, set: string, services: r
       ...services.flatMap(({ instance }) => disksOfService(instance)),
       ...remembered.filter(({ service }) => !names.includes(service)),
     ],
+    job_paths: hasFiles ? jobPathsOf(view, project, set) : [],
     volumes: volumesOfStack(view, project, set)
       .filter((volume) => mayRequest(view, caller, 'GET', volume))
       .flatMap((volume) => pathVolumeOf(view, volume) ?? []),

@@ -1,5 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { EVERYDAY, Fault, invalid, messageOf, notFound } from '@incus/base/fault.js';
+import { appendQuery } from '@incus/client/calls.js';
+import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
+import { link } from '../core/access/caller.js';
+import { dataPlacesOf } from '../projects/stacks/data-places.js';
+import { servicesOf } from '../projects/stacks/stack-services.js';
+import { EVERYDAY, Fault, faultFrom, invalid, messageOf, notFound } from '@incus/base/fault.js';
 import { pinOf } from '@incus/api/server/stack.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { getNode } from '@incus/db/repositories/cluster/nodes.repository.js';
@@ -71,8 +76,27 @@ export class StackMoves {
     ]);
   }
 
-  run(run: Run, stack: StackRef, member: string): Promise<void> {
-    return this.workflows.run(this.kind, run, stack.set, { stack, member });
+  async run(run: Run, stack: StackRef, member: string): Promise<void> {
+    await this.workflows.run(this.kind, run, stack.set, { stack, member });
+    await this.moveJobVolumes(run, stack.set, member);
+  }
+
+  /** No service carries them. Left behind, they would be missing from the backups of the stack. */
+  private async moveJobVolumes({ caller, steps, progress }: Run, set: string, member: string): Promise<void> {
+    const behind = this.store.readNow((view) => {
+      const services = servicesOf(view, caller.project, set, {}).map(({ instance }) => instance);
+      const unmounted = dataPlacesOf(view, services, set).volumes.filter(({ mounts }) => mounts.length === 0);
+      return unmounted.filter(({ volume }) => volume.location !== member && sharedDriverOf(view, volume.pool) === undefined);
+    });
+    for (const { name, volume } of behind) {
+      progress(`Moving volume ${name}`);
+      const url = appendQuery(link(caller.project, 'storage-pools', volume.pool, 'volumes', 'custom', volume.name), { target: member });
+      await steps
+        .send('POST', url, { body: { name: volume.name, migration: true, source: { location: volume.location } } })
+        .catch((cause: unknown) => {
+          throw faultFrom(`The services have moved, but volume ${name} is still on ${quote(volume.location)}`, cause);
+        });
+    }
   }
 
   private async plan(run: Run, held: HeldStack<MoveState>, { stack, member }: MoveRequest): Promise<void> {

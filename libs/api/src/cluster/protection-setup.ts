@@ -10,11 +10,11 @@ export interface ProtectionPost {
   readonly action: string;
   /** One name that no instance has stands for the stack of that name. */
   readonly instances: readonly string[];
-  /** Instead of `instances`. The stack gets the keys, and backups too. Extension `x_stack_policy`, as the next four. */
+  /** Instead of `instances`. The stack gets the keys. Extension `x_stack_policy`, as the next four. */
   readonly stack?: string;
   /** The service that `address` leads to. Empty: the one that starts last. */
   readonly service?: string;
-  /** For `backups.repository` and `backups.schedule`. Empty: what the stack has, or else the only repository and `@daily`. */
+  /** For `backups.repository` and `backups.schedule`. Empty: what is set, or else the only repository and `@daily`. */
   readonly repository?: string;
   readonly schedule?: string;
   readonly no_backups?: boolean;

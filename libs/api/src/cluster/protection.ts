@@ -45,8 +45,10 @@ export interface RestoreProtection extends Remedy {
   restorable_to: string | null;
   backup: string;
   problem: string;
-  /** The attached volumes of an instance that this backup does not hold, as `POOL/NAME`, and such host paths. */
+  /** The attached volumes of an instance that this backup does not hold, as `POOL/NAME`, and such host paths, unless they are excluded. */
   left_out: string[];
+  /** The repository is on the disk of the data, and no other has a backup. The loss of that disk loses both. */
+  same_disk: boolean;
   overdue: boolean;
   /** The last recovery drill that passed, and the error of the last drill if that failed. */
   proven_at: string | null;

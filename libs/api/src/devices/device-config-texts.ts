@@ -38,7 +38,10 @@ export const DISK_TEXTS = {
     'Uses an idmapped mount, so that host files have the UIDs and GIDs of the container. `auto`: only where that is possible.',
     '`false`',
   ],
-  'source.backup': ['Whether backups and the rollbacks of a stack include this path of the host.', 'neither: the status is partial'],
+  'source.backup': [
+    'Whether backups include this volume or host path, and the rollbacks of a stack this host path.',
+    '`true` for a volume. Backups fail until a writable host path has a value',
+  ],
   'source.create': [
     'Creates a missing `source` as a directory of the host, unless the instance has run with it before. For containers.',
     '`false`',

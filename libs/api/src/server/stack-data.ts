@@ -1,4 +1,5 @@
 /** Where a stack keeps the relative paths of its Compose file (decision 102). */
+import type { JobPath } from './stack-source.js';
 
 export const STACK_DATA_EXTENSION = 'x_stack_data';
 
@@ -46,4 +47,6 @@ export interface StackData {
   /** Also those that the services had when the stack went down. */
   readonly disks: readonly StackDisk[];
   readonly volumes: readonly PathVolume[];
+  /** Those of the stored files. */
+  readonly job_paths?: readonly JobPath[];
 }

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { flag, list, struct, structOrNull, text, textMap, texts, uint32 } from '../values/go-json.schema.js';
-import { STACK_FILE_KINDS, type StackComposeFile, type StackFile, type StackSource } from './stack-source.js';
+import { type JobPath, STACK_FILE_KINDS, type StackComposeFile, type StackFile, type StackSource } from './stack-source.js';
 
 const file = struct<StackFile>({
   path: text,
@@ -23,4 +23,8 @@ export const stackSourceOrNull = structOrNull<StackSource>({
   variables: textMap,
   profiles: texts,
   environment_files: texts,
+  job_paths: z
+    .array(struct<JobPath>({ service: text, source: text, backup: text }))
+    .nullish()
+    .transform((paths) => paths ?? undefined),
 });

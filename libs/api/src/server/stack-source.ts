@@ -35,7 +35,15 @@ export interface StackFile {
   readonly content: string | null;
 }
 
-/** All that a client needs to translate the files again. The server stores it without reading it. */
+/** A writable host path of a job or an inactive service. */
+export interface JobPath {
+  readonly service: string;
+  readonly source: string;
+  /** As `source.backup` of a disk. */
+  readonly backup: string;
+}
+
+/** All that a client needs to translate the files again. The server reads only `job_paths`. */
 export interface StackSource {
   /** Later ones override earlier ones. */
   readonly compose: readonly StackComposeFile[];
@@ -50,4 +58,6 @@ export interface StackSource {
   readonly profiles: readonly string[];
   /** Used instead of `.env`. */
   readonly environment_files: readonly string[];
+  /** The backups of the stack cover them. */
+  readonly job_paths?: readonly JobPath[] | undefined;
 }

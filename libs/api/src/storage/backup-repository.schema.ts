@@ -13,10 +13,17 @@ import type {
 
 const putFields = { description: text, config: configMap, secrets: configMap } satisfies Shape<BackupRepositoryPut>;
 
-export const BackupRepositoriesPostSchema = struct<BackupRepositoriesPost>({ ...putFields, name: text, url: text });
+export const BackupRepositoriesPostSchema = struct<BackupRepositoriesPost>({ ...putFields, name: text, url: text, must_exist: flag });
 export const BackupRepositoryPutSchema = struct<BackupRepositoryPut>(putFields);
 export const BackupRepositoryPatchSchema = patch<BackupRepositoryPut>(putFields);
-export const RepositoryBackupsPostSchema = struct<RepositoryBackupsPost>({ type: text, name: text, pool: text, full: flag, images: flag });
+export const RepositoryBackupsPostSchema = struct<RepositoryBackupsPost>({
+  type: text,
+  name: text,
+  pool: text,
+  full: flag,
+  images: flag,
+  as_scheduled: flag,
+});
 export const RepositoryBackupRestorePostSchema = struct<RepositoryBackupRestorePost>({
   name: text,
   pool: text,

@@ -18,6 +18,8 @@ export interface BackupRepositoriesPost extends BackupRepositoryPut {
   name: string;
   /** As restic takes it: an absolute path, or `s3:…`, `sftp:…`, `rest:…` and the other back ends. */
   url: string;
+  /** Fails if there is no repository at `url`, instead of creating one. */
+  must_exist?: boolean;
 }
 
 /** Only administrators see more than `name` and `description`; the other fields are empty for everybody else. */
@@ -117,6 +119,8 @@ export interface RepositoryBackupPatch {
 
 /** `POST /1.0/x-backup-repositories/{name}/backups`. An operation, with {@link BackupProgress}, and at the end `backup`: the new backup. */
 export interface RepositoryBackupsPost {
+  /** Stores what the schedule would: only the services on the instance's member, and no volume with `backups.schedule=@never`. */
+  as_scheduled?: boolean;
   /** `instance` (also when empty), `custom`, `server`, or `bucket` with the extension `x_backup_buckets`. */
   type: string;
   name: string;

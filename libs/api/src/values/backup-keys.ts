@@ -51,7 +51,7 @@ export const INSTANCE_BACKUP_TEXTS = {
   'backups.drill.timeout': ['Seconds in which the copy in a drill must pass its health check, or its agent must answer.', '`300`'],
   'backups.images': ['The backups of its stack also hold the [images of all services](../protection/stack-backups.md#images).', '`false`'],
   'backups.volumes': [
-    'The custom volumes that a backup of the instance holds: the `dependent` ones, all `attached` ones, or those of its whole `stack`.',
-    '`dependent`',
+    'The custom volumes that a backup of the instance holds: all `attached` ones, those of its whole `stack`, or only the `dependent` ones.',
+    '`attached`',
   ],
 } as const;

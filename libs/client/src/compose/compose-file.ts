@@ -6,6 +6,7 @@ import { type YamlSource, yamlSources, YamlValue } from './yaml-value.js';
 import type { ComposeFiles } from './load/files.js';
 import { type LoadOptions, loadProject } from './load/project.js';
 import type { ComposeServer, Conversion } from './translate/stack.js';
+import { jobPathsOf } from './translate/job-paths.js';
 import { Translation } from './translate/translation.js';
 import { SourceRecorder } from './source-recorder.js';
 import type { StoredFiles } from './stored-files.js';
@@ -33,14 +34,16 @@ export async function readCompose(
   const isFormer = !formerLayout.own_networks && (formerLayout.exists === true || usualLayout.exists !== true);
   const name = isFormer ? former : usual;
   const layout = isFormer ? formerLayout : usualLayout;
-  const described = await new Translation({ ...project, name, directory: options.directory, conversion, layout, server, files }).objects();
+  const stack = { ...project, name, directory: options.directory, conversion, layout, server, files };
+  const described = await new Translation(stack).objects();
+  const jobPaths = jobPathsOf(stack);
   const source = files.sourceOf(sources, options, project.usedVariables ?? new Set(), server.isLocal);
   // Documents in the same directory are a different set, which pruning this one must leave alone.
   return {
     set: STACK_SET_PREFIX + name,
     isNamedAfterDirectory: project.givenName === '',
     described,
-    source,
+    source: jobPaths.length === 0 ? source : { ...source, job_paths: jobPaths },
     protection: protectionOf(project.root, name),
     model: project.root,
     mayBuild: given.trees !== undefined,

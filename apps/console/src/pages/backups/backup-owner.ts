@@ -41,4 +41,4 @@ export function ownerOfInstance(instance: Instance, may: ReturnType<typeof useMa
   };
 }
 
-export const includesVolumes = (config: ConfigMap): boolean => ['attached', 'stack'].includes(config['backups.volumes'] ?? '');
+export const includesVolumes = (config: ConfigMap): boolean => config['backups.volumes'] !== 'dependent';

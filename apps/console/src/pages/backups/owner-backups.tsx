@@ -21,7 +21,6 @@ import { JobStatus } from './jobs.js';
 import { keepName, ScheduleDialog } from './schedule-dialog.js';
 import { isInstance } from './scheduled.js';
 import { isTrue } from '@incus/api/values/go-text.js';
-import { LeftOutVolumes } from './left-out-volumes.js';
 import { AddRepository } from './repository-form.js';
 
 type BackedUp = Omit<BackupOwner, 'canEdit' | 'canManageBackups'>;
@@ -98,7 +97,6 @@ function Shown({ owner, repositories }: { readonly owner: BackupOwner; readonly 
   return (
     <div className="with-aside">
       <div className="stack">
-        <LeftOutVolumes owner={owner} />
         {owner.canManageBackups && repository !== undefined ? (
           <>
             <div className="toolbar">

@@ -17,9 +17,9 @@ const KEPT = [
 ] as const;
 
 const VOLUMES = [
-  { value: 'dependent', label: 'Its dependent volumes' },
   { value: 'attached', label: 'All attached volumes' },
   { value: 'stack', label: 'All volumes of its stack' },
+  { value: 'dependent', label: 'Only its dependent volumes' },
 ];
 
 /** `3,7d` as `3 latest, 7 daily`. */
@@ -99,7 +99,7 @@ export function ScheduleDialog({ targets, config, repositories }: ScheduleProps 
           {!isStack && (
             <Select
               label="Back up with the instance"
-              value={isBulk ? volumes : volumes || 'dependent'}
+              value={isBulk ? volumes : volumes || 'attached'}
               onChange={setVolumes}
               options={isBulk ? [{ value: '', label: 'Unchanged' }, ...VOLUMES] : VOLUMES}
             />

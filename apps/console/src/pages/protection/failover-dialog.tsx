@@ -8,7 +8,7 @@ import { notify } from '../../api/notifications.js';
 import { request } from '../../api/requests.js';
 import { flag, incus, projectFlag } from '../../text/commands.js';
 import { FormDialog } from '../../ui/dialog.js';
-import { TextField } from '../../ui/fields.js';
+import { Checkbox, TextField } from '../../ui/fields.js';
 import { Loading, Notice, Problem } from '../../ui/notice.js';
 import { useSettled } from '../../ui/use-settled.js';
 
@@ -23,8 +23,17 @@ interface FailoverProps extends InstanceName {
 export function FailoverDialog({ name, project, instances = [name] }: FailoverProps): ReactNode {
   const [address, setAddress] = useState('');
   const [portList, setPortList] = useState('');
+  const [hasBackups, setHasBackups] = useState(true);
   const ports = portList.split(/[\s,]+/).filter(Boolean);
-  const post: ProtectionPost = { action: 'enable', instances, members: '', interval: '', address: address.trim(), ports };
+  const post: ProtectionPost = {
+    action: 'enable',
+    instances,
+    members: '',
+    interval: '',
+    address: address.trim(),
+    ports,
+    no_backups: !hasBackups,
+  };
   const asked = useSettled(JSON.stringify(post), 400);
   const plan = useQuery({
     queryKey: ['plans', project, asked],
@@ -42,6 +51,7 @@ export function FailoverDialog({ name, project, instances = [name] }: FailoverPr
         instances,
         flag('address', post.address),
         ports.map((port) => flag('port', port)),
+        hasBackups ? [] : ['--no-backups'],
         projectFlag(project),
       )}
       onSubmit={async (onProgress) => {
@@ -61,6 +71,7 @@ export function FailoverDialog({ name, project, instances = [name] }: FailoverPr
         />
         <TextField label="Ports" hint="Of that address, such as 80, 443:8443 or 53/udp." value={portList} onChange={setPortList} />
       </div>
+      <Checkbox label="Also schedule backups, and make the first one" value={hasBackups} onChange={setHasBackups} />
       {plan.isPending && <Loading />}
       <Problem error={plan.error} />
       {plan.isSuccess && (

@@ -46,7 +46,12 @@ function restoreGaps(restore: RestoreProtection, isOnly: boolean): (Gap | false)
       ...(restore.x_code === 'repository-unavailable' ? { actions: restore.x_actions } : { remedy: 'back up' }),
     },
     overdue && problem === '' && { text: `The backup to ${repository} is overdue`, isFailure: true, remedy: 'back up', repository },
-    leftOut.length > 0 && { text: `Its backup leaves out ${leftOut.join(', ')}`, isFailure: false, remedy: 'schedule' },
+    leftOut.length > 0 && { text: `Its backup leaves out ${leftOut.join(', ')}`, isFailure: true, remedy: 'back up', repository },
+    restore.same_disk && {
+      text: `${repository} is on the same disk as the data, and is lost with it`,
+      isFailure: false,
+      remedy: 'schedule',
+    },
     drillError !== '' && { text: `The last drill failed: ${drillError}`, isFailure: true, remedy: 'drill', repository },
   ];
 }

@@ -5,10 +5,11 @@ import { runOperation } from '../../cli/wait.js';
 import { Progress } from '../../output/progress.js';
 import { binarySize } from '../../output/sizes.js';
 import { printLine } from '../../output/stdio.js';
+import { visibleLine } from '../../output/visible-text.js';
 import { locate } from '../objects/kind.js';
 import { BUCKETS_EXTENSION, REPOSITORY } from './repository-kind.js';
 import { shortId, subjectOf, subjectText, volumeFlag, bucketFlag, isInPool } from './subject.js';
-import { partialText, serviceOfStack, stackFlag } from './stacks.js';
+import { serviceOfStack, stackFlag } from './stacks.js';
 
 export const create = command({
   name: 'create',
@@ -43,6 +44,8 @@ incus backup create offsite --server`,
     const backup = done.metadata?.['backup'] as RepositoryBackup;
     // The sizes are those of one root disk.
     const sizes = subject.type === 'stack' ? '' : `: ${binarySize(backup.size)}, ${binarySize(backup.added)} added`;
-    printLine(`Backup ${shortId(backup)} of ${subjectText(subject)} created${sizes}${partialText(backup)}`);
+    printLine(`Backup ${shortId(backup)} of ${subjectText(subject)} created${sizes}`);
+    const parts = (backup.volumes ?? []).map(({ path, pool, name }) => path ?? `${pool}/${name}`);
+    if (parts.length > 0) printLine(`It holds ${visibleLine(parts.join(', '))}`);
   },
 });

@@ -28,13 +28,16 @@ function failoverText({ failover: { status, member } }: Protection): string {
 function restorableText({ restores }: Protection): string {
   const time = newest(restores.map((one) => one.restorable_to));
   const isWhole = restores.some((one) => one.restorable_to !== null && !one.left_out.some((name) => name.startsWith('/')));
-  return time === '' ? 'NONE' : `${time}${isWhole ? '' : ' (PARTIAL)'}`;
+  if (time === '') return 'NONE';
+  if (!isWhole) return `${time} (PARTIAL)`;
+  return restores.some((one) => one.same_disk) ? `${time} (SAME DISK)` : time;
 }
 
-const problemsOf = ({ repository, problem, left_out, overdue, drill_error }: RestoreProtection): string[] =>
+const problemsOf = ({ repository, problem, left_out, same_disk, overdue, drill_error }: RestoreProtection): string[] =>
   [
     problem,
     left_out.length > 0 ? `Leaves out ${left_out.join(', ')}` : '',
+    same_disk ? 'It is on the same disk as the data' : '',
     overdue ? 'The backup is overdue' : '',
     drill_error && `The drill failed: ${drill_error}`,
   ].flatMap((text) => (text === '' ? [] : `${repository}: ${text}`));

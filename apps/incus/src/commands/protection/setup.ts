@@ -18,7 +18,8 @@ Keeps a replica of each instance on a second server, and turns on healing. The
 command prints its plan, and ends when every instance would fail over. If a
 step fails, it undoes the others. Keys that are set already stay.
 
-A stack also gets scheduled backups, and passes all of it on to later services.`,
+It also schedules backups of them and of the server, and makes the first ones.
+A single server gets only those. A stack passes all of it on to later services.`,
   example: `incus protection enable web db --address 10.0.0.100 --port 80
     Protect both, and lead port 80 of a floating address to "web"
 
@@ -32,9 +33,9 @@ incus protection enable shop
     interval: textFlag('Age that a replica should not exceed (default: 3s on btrfs and zfs, else 1m)'),
     stack: STACK,
     service: textFlag('Service of the stack that the address leads to (default: the one that starts last)'),
-    repository: textFlag('Backup repository for the stack (default: the only one)'),
-    schedule: textFlag('Schedule for the backups of the stack (default: @daily)'),
-    'no-backups': boolFlag('Schedule no backups of the stack'),
+    repository: textFlag('Backup repository (default: the only one)'),
+    schedule: textFlag('Schedule for the backups (default: @daily)'),
+    'no-backups': boolFlag('Make and schedule no backups'),
     'dry-run': DRY_RUN,
   },
   run({ cli, args, flags }) {

@@ -102,7 +102,10 @@ export function demandDrills(caller: Caller, project: string, config: ConfigMap,
 }
 
 /** Each scope includes the lower ones. */
-const backupScopeOf = (config: ConfigMap): number => ['attached', 'stack'].indexOf(config['backups.volumes'] ?? '');
+function backupScopeOf(config: ConfigMap): number {
+  const isScheduled = (config['backups.schedule'] || '@never') !== '@never';
+  return ['attached', 'stack'].indexOf(config['backups.volumes'] || (isScheduled ? 'attached' : ''));
+}
 
 /** As {@link demandReferences}, for the ACLs and zones in the configuration of a network. @throws Fault `forbidden` */
 export function demandNetworkReferences(view: View, caller: Caller, project: string, after: ConfigMap, before: ConfigMap): void {

@@ -14,6 +14,7 @@ import type { DirectDownload } from '../../storage/exports/direct-download.js';
 import { StreamedExports } from '../../storage/exports/streamed-exports.js';
 import { requireAllowed } from '../../storage/core/restrictions.js';
 import { StoreOf } from '../../core/store.port.js';
+import { DataPlacesOf } from './data-places.port.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { renderBackup } from '../listing/backup-render.js';
 import { InstanceExportKind } from './instance-export-kind.js';
@@ -28,6 +29,7 @@ export class InstanceExportsService {
     @Inject(InstanceExportKind) private readonly kind: InstanceExportKind,
     @Inject(Exports) private readonly exports: Exports,
     @Inject(StreamedExports) private readonly streamed: StreamedExports,
+    @DataPlacesOf private readonly dataPlacesOf: DataPlacesOf,
   ) {}
 
   async list(caller: Caller, instanceName: string): Promise<InstanceBackup[]> {
@@ -51,6 +53,7 @@ export class InstanceExportsService {
     const compression = post.compression_algorithm || this.store.readNow((view) => defaultCompression(view, instance.project));
     const { name, expires_at: expiresAt, instance_only: withoutSnapshots, optimized_storage: optimized } = post;
     const wanted = { name, expiresAt, compression, withoutSnapshots, optimized, rootOnly: post.root_only };
+    this.warnOfOmissions(caller, instance, post.root_only === true);
     const streamed = this.streamed.begin(
       { caller, kind: this.kind, owner: instance, wanted, shown: shown(instance) },
       download,
@@ -72,6 +75,15 @@ export class InstanceExportsService {
   async remove(caller: Caller, instanceName: string, name: string): Promise<Operation> {
     const { instance } = await this.find(caller, instanceName, name);
     return this.exports.remove(caller, this.kind, instance.id, name, shown(instance));
+  }
+
+  /** The format holds the root disk and the dependent volumes. */
+  private warnOfOmissions(caller: Caller, instance: InstanceRecord, isRootOnly: boolean): void {
+    const { volumes, paths } = this.store.readNow((view) => this.dataPlacesOf(view, [instance]));
+    const others = volumes.filter(({ mounts }) => isRootOnly || !mounts.some(({ isDependent }) => isDependent));
+    const names = [...others.map(({ name }) => `volume ${name}`), ...paths.map(({ name }) => name)];
+    if (names.length > 0)
+      caller.warn?.(`The export does not hold the data in ${names.join(', ')}. Export that by itself, or use "incus backup create"`);
   }
 
   private async find(

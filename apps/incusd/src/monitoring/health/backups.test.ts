@@ -64,17 +64,13 @@ test('the doctor checks restic only when a repository exists', async () => {
   }
 });
 
-test('an attached volume without a schedule is reported until it has one, or is set to @never', async () => {
+test('an attached volume needs no schedule of its own', async () => {
   await slice.ok('POST', '/1.0/storage-pools/pool/volumes/custom', { name: 'data' });
   const devices = Object.fromEntries(['a', 'b'].map((name) => [name, { type: 'disk', pool: 'pool', source: 'data', path: `/${name}` }]));
   const config = { 'backups.repository': 'offsite', 'backups.schedule': '@daily' };
   expect(await slice.outcome(await slice.ask('POST', '/1.0/instances', { name: 'web', source: { type: 'none' }, config, devices }))).toBe(
     '',
   );
-  expect(await found()).toEqual([
-    'Volume "data" of pool "pool" has no backup schedule. The backups of instance "web" do not hold it | incus storage volume set pool data backups.repository=offsite backups.schedule=@daily',
-  ]);
-  await slice.ok('PATCH', '/1.0/storage-pools/pool/volumes/custom/data', { config: { 'backups.schedule': '@never' } });
   expect(await found()).toEqual([]);
 });
 

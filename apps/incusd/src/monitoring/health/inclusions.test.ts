@@ -19,7 +19,7 @@ type Row = readonly [facts: ClusterFacts, reported: string];
 
 const SHOP = { project: 'shop', name: 'x' };
 const WELL: RestoreProtection = {
-  ...{ repository: 'r', restorable_to: '2027-01-10T00:00:00Z', backup: 'b1', problem: '', left_out: [] },
+  ...{ repository: 'r', restorable_to: '2027-01-10T00:00:00Z', backup: 'b1', problem: '', left_out: [], same_disk: false },
   ...{ overdue: false, proven_at: null, drill_error: '' },
 };
 
@@ -28,7 +28,7 @@ function protectedAs(more: Partial<Protection>, jobs: readonly ScheduledJob[] = 
   const object: Protection = { type: 'instance', ...SHOP, pool: 'p', location: 'b', failover, restores: [WELL], ...more };
   return cluster({
     protection: { objects: [object], repositories: [{ name: 'r', problem, serverBackupAt: undefined }] },
-    repositoryBackups: { jobs, repositories: [{ name: 'r', damage: '' }], uncovered: [] },
+    repositoryBackups: { jobs, repositories: [{ name: 'r', damage: '' }] },
   });
 }
 
@@ -51,6 +51,7 @@ const RESTORES: Readonly<Record<RestoreGap, Row>> = {
   'drill-failed': [restoring({ drill_error: 'why' }, [job({ type: 'drill', error: 'why' })]), 'finding backup'],
   'host-path-left-out': [restoring({ left_out: ['/srv'] }), 'note restore'],
   'volume-left-out': [restoring({ left_out: ['p/data'] }), 'note restore'],
+  'same-disk': [restoring({ same_disk: true }), 'note restore'],
 };
 
 const JOBS: Readonly<Record<BackupJob['status'], Row>> = {

@@ -28,8 +28,7 @@ const failure = (type: MemberFacts['failures'][number]['type']): ClusterFacts =>
 const overdue = (poolName?: string): ClusterFacts =>
   onB({ snapshots: { scheduled: 1, overdue: [{ project: 'shop', name: 'x', pool: poolName, dueMs: NOW - DAY }] } });
 
-const backedUp = (facts: Partial<BackupFacts>): ClusterFacts =>
-  cluster({ repositoryBackups: { jobs: [], repositories: [], uncovered: [], ...facts } });
+const backedUp = (facts: Partial<BackupFacts>): ClusterFacts => cluster({ repositoryBackups: { jobs: [], repositories: [], ...facts } });
 const ofRepository = (['server', 'prune', 'verify'] as const).map((type) => job({ type, project: '', name: '', member: '', error: 'why' }));
 
 const onEtcd = (etcd: Partial<MemberFacts['etcd']>, problem?: string): ClusterFacts =>
@@ -162,7 +161,6 @@ const CASES: readonly (readonly [string, ClusterFacts, readonly string[]])[] = [
     backedUp({ jobs: ofRepository, repositories: [{ name: 'r', damage: 'why' }] }),
     ['critical backup', 'warning backup'],
   ],
-  ['a volume without a schedule', backedUp({ uncovered: [{ ...job({ pool: 'p' }), instance: job({}) }] }), ['warning backup b']],
   ['the stored warning of a backup job', cluster(warning('backupFailed', ['instances', 'x'])), []],
   ['a stored warning of high severity', cluster(warning('uplinkDown', ['networks', 'n'])), ['warning warning b']],
   ['a mesh with a probe that only one side has lost', onMesh(probed({ 2: 'none', 3: 'full' }), probed({ 1: 'full' })), []],

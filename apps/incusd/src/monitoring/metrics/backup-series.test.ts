@@ -10,7 +10,6 @@ const job = (name: string, project: string, member: string): ScheduledJob => ({
 const FACTS: BackupFacts = {
   jobs: [job('a1', 'default', 'a'), job('b1', 'shop', 'b'), job('c1', 'shop', 'c'), job('', '', '')],
   repositories: [{ name: 'offsite', damage: '' }],
-  uncovered: [],
 };
 
 const served = (self: string, reachable: string, isFirst: boolean, allowed?: ReadonlySet<string>): string =>

@@ -51,9 +51,11 @@ import { InPlaceWriter } from './restoring/in-place-writer.js';
 import { RestoreChecks } from './restoring/restore-checks.js';
 import { ImagesModule } from '../../instances/images/images.module.js';
 import { PublishModule } from '../../instances/publish/publish.module.js';
+import { HostMembers } from './making/host-members.js';
 import { ImageBackups } from './making/image-backups.js';
 import { ImageRestores } from './restoring/image-restores.js';
 import { BackupFilesController } from './backup-files.controller.js';
+import { RepositoryDisks } from './core/repository-disks.js';
 import { FileRestores } from './restoring/file-restores.js';
 
 @Module({
@@ -73,6 +75,7 @@ import { FileRestores } from './restoring/file-restores.js';
     BucketRestores,
     DiskBackups,
     FileBackups,
+    HostMembers,
     ImageBackups,
     ImageRestores,
     InPlaceRestores,
@@ -86,6 +89,7 @@ import { FileRestores } from './restoring/file-restores.js';
     RecoveryService,
     RecoveryStager,
     RepositoryBackupsService,
+    RepositoryDisks,
     RepositoryPruner,
     RepositoryUpkeep,
     RepositoryVerifier,
@@ -107,6 +111,6 @@ import { FileRestores } from './restoring/file-restores.js';
     TrialRestores,
     { provide: ClockOf.token, useValue: clock },
   ],
-  exports: [BackupCatalog, BackupRestores, ImageRestores, RestoreOutlook],
+  exports: [BackupCatalog, BackupRestores, ImageRestores, RepositoryDisks, RestoreOutlook],
 })
 export class BackupRepositoriesModule {}

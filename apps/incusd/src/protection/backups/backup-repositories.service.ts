@@ -32,6 +32,7 @@ import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { StoreOf } from '../../core/store.port.js';
 import { isAdministrator, repositoryFor } from './core/backup-rights.js';
 import { accessOf, checkedConfig, checkedSecrets, checkUrl, WRITER_KEY } from './core/repository-config.js';
+import { RepositoryDisks, sameDiskText } from './core/repository-disks.js';
 import { ResticRunner } from './core/restic-runner.js';
 import { listSubjects, urlOf } from './core/subjects.js';
 
@@ -45,6 +46,7 @@ export class BackupRepositoriesService {
     @PeersOf private readonly peers: Peers,
     @Inject(Settings.token) private readonly settings: Settings,
     @Inject(ResticRunner) private readonly restics: ResticRunner,
+    @Inject(RepositoryDisks) private readonly disks: RepositoryDisks,
   ) {}
 
   list(caller: Caller): Promise<BackupRepository[]> {
@@ -62,7 +64,7 @@ export class BackupRepositoriesService {
   }
 
   /** It is stored only when restic has opened or created it. */
-  async create(caller: Caller, post: BackupRepositoriesPost): Promise<void> {
+  async create(caller: Caller, { must_exist: mustExist, ...post }: BackupRepositoriesPost): Promise<void> {
     const problem = isRepositoryName(post.name);
     if (problem !== undefined) throw invalid(problem);
     checkUrl(post.url);
@@ -74,30 +76,35 @@ export class BackupRepositoriesService {
       secrets: checkedSecrets(post.secrets),
     };
     await this.store.read((view) => requireNewRepository(view, repository));
-    await openOrCreate(await this.restics.of(repository), caller.signal);
+    if (url.startsWith('/')) await this.disks.requireMounted(url);
+    await (mustExist ? openRepository : openOrCreate)(await this.restics.of(repository), caller.signal);
     await this.store.transaction(async (tx) => {
       insertBackupRepository(tx, repository);
       tx.emit(eventOf(caller, 'created', post.name));
     });
+    await this.disks.remember(url);
+    const [pool] = await this.disks.sharedWith(url);
+    if (pool !== undefined && !mustExist) caller.warn?.(sameDiskText(post.name, `storage pool ${quote(pool)}`));
   }
 
   /** New credentials must open the repository. @param change May refuse (ETag). */
   async update(caller: Caller, name: string, change: (current: BackupRepository) => BackupRepositoryPut): Promise<void> {
-    const [before, shown] = await this.store.read((view) => {
-      const found = getBackupRepository(view, name);
-      return [found, render(view, caller, found)] as const;
-    });
-    const { description, config, secrets } = change(shown);
-    const after = {
-      ...before,
-      description,
-      config: { [WRITER_KEY]: before.config[WRITER_KEY] ?? '', ...checkedConfig(config) },
-      secrets: checkedSecrets({ ...before.secrets, ...secrets }),
+    const changedIn = (view: View): BackupRepositoryRecord => {
+      const before = getBackupRepository(view, name);
+      const { description, config, secrets } = change(render(view, caller, before));
+      return {
+        ...before,
+        description,
+        config: { [WRITER_KEY]: before.config[WRITER_KEY] ?? '', ...checkedConfig(config) },
+        secrets: checkedSecrets({ ...before.secrets, ...secrets }),
+      };
     };
     const login = (repository: BackupRepositoryRecord) => ({ ...accessOf(repository), tags: [], uploadRate: 0, downloadRate: 0 });
-    if (!isDeepStrictEqual(login(before), login(after))) await openRepository(await this.restics.of(after), caller.signal);
+    const { before, tried } = await this.store.read((view) => ({ before: getBackupRepository(view, name), tried: changedIn(view) }));
+    if (!isDeepStrictEqual(login(before), login(tried))) await openRepository(await this.restics.of(tried), caller.signal);
     await this.store.transaction(async (tx) => {
-      if (!isDeepStrictEqual({ ...getBackupRepository(tx, name), damage: before.damage, incomplete: before.incomplete }, before))
+      const after = changedIn(tx);
+      if (!isDeepStrictEqual(login(after), login(tried)))
         throw conflict(`Backup repository ${quote(name)} is being modified concurrently; retry`);
       updateBackupRepository(tx, after);
       tx.emit(eventOf(caller, 'updated', name));

@@ -2,6 +2,12 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { BackupJobState } from '@incus/db/repositories/backups/backup-jobs.repository.js';
 import type { Operation } from '../../core/operations/operation.js';
 import { OperationsService } from '../../core/operations/operations.service.js';
+import type { Store } from '@incus/db/store/store.js';
+import type { Caller } from '../../core/access/caller.js';
+import { OwnRequests } from '../../core/http/own-requests.js';
+import { StoreOf } from '../../core/store.port.js';
+import { instancesOfSet } from './core/set-members.js';
+import { backUpAsScheduled, oneForEachMember } from './making/other-members.js';
 import { resourcesOf } from './core/subjects.js';
 import { progressOf } from './core/work-order.js';
 import { type JobRequest, JobWork } from './job-work.js';
@@ -22,6 +28,8 @@ const DESCRIPTIONS: Readonly<Record<Job['kind'], string>> = {
 @Injectable()
 export class JobRunner {
   constructor(
+    @StoreOf private readonly store: Store,
+    @Inject(OwnRequests) private readonly requests: OwnRequests,
     @Inject(OperationsService) private readonly operations: OperationsService,
     @Inject(JobClaims) private readonly claims: JobClaims,
     @Inject(JobWork) private readonly work: JobWork,
@@ -46,8 +54,17 @@ export class JobRunner {
           progress.say('Opening the repository');
           return work();
         };
-        return this.claims.inSlot(job, signal, opened, true);
+        // The other members get their turn also after a failure, and only when the slot is free again.
+        const goesOn = (): boolean => !signal.aborted && request.asScheduled !== true;
+        return this.claims.inSlot(job, signal, opened, true).finally(() => goesOn() && this.backUpElsewhere({ ...caller, signal }, job));
       },
     });
+  }
+
+  /** Each member backs up its own services of a stack. */
+  private async backUpElsewhere(caller: Caller, { kind, repository, subject }: Job): Promise<void> {
+    if (kind !== 'instance' || subject?.kind !== 'instance') return;
+    const others = this.store.readNow((view) => instancesOfSet(view, subject.instance)).filter(({ nodeId }) => nodeId !== subject.nodeId);
+    for (const service of oneForEachMember(others)) await backUpAsScheduled(this.requests.clientOf(caller), repository.name, service);
   }
 }

@@ -9,6 +9,7 @@ import { ResticRunner } from './core/restic-runner.js';
 import { progressOf } from './core/work-order.js';
 import type { Job } from './jobs/job-plans.js';
 import { BackupMaker } from './making/backup-maker.js';
+import { incompleteBackup } from './making/lacks.js';
 import { TrialRestores } from './restoring/trial-restores.js';
 import { dueParts } from './upkeep/daily-parts.js';
 import { RepositoryPruner } from './upkeep/repository-pruner.js';
@@ -20,6 +21,7 @@ export interface JobRequest {
   readonly caller: Caller | undefined;
   readonly full?: boolean;
   readonly images?: boolean | undefined;
+  readonly asScheduled?: boolean | undefined;
   readonly verify?: BackupRepositoryVerifyPost;
   /** Of a schedule: the scheduled time that the job is due for, in this state. Undefined: another run has come first. */
   readonly dueMs?: (state: BackupJobState) => number | undefined;
@@ -70,8 +72,10 @@ export class JobWork {
     const mayBeStored = dueMs !== undefined && before.error !== '' && repository.damage === undefined;
     const stored = mayBeStored ? await this.maker.findSince(subject, dueMs, order) : undefined;
     if (stored !== undefined) return { backup: stored.id, succeededAt: stored.created_at };
-    const backup = await this.maker.make(subject, { ...order, full: request.full ?? false, images: request.images }, warningsOf(operation));
+    const { full = false, images, asScheduled } = request;
+    const { backup, lacking } = await this.maker.make(subject, { ...order, full, images, asScheduled }, warningsOf(operation));
     operation.updateMetadata({ backup });
+    if (lacking.length > 0) throw incompleteBackup(backup.id, lacking);
     return { backup: backup.id };
   }
 }

@@ -72,8 +72,9 @@ export class RepositoryBackupsService {
       if (post.images && plan?.stack === undefined) throw invalid('Only the backup of a whole stack can hold images');
       return found;
     });
+    const request = { caller, full: post.full, images: post.images, asScheduled: post.as_scheduled };
     return this.onMember(caller, subject, { path: [name, 'backups'], body: post }, () =>
-      this.jobs.begin({ kind: subject?.kind ?? 'server', repository, subject }, { caller, full: post.full, images: post.images }),
+      this.jobs.begin({ kind: subject?.kind ?? 'server', repository, subject }, request),
     );
   }
 

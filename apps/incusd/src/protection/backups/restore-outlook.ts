@@ -7,6 +7,8 @@ import { clock } from '../../core/clock.js';
 import { KEPT_SLICE, SlicedRead } from '../../core/sliced-read.js';
 import { StoreOf } from '../../core/store.port.js';
 import { knownContents } from './core/repository-contents.js';
+import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
+import { RepositoryDisks } from './core/repository-disks.js';
 import { ResticRunner } from './core/restic-runner.js';
 import { type Listing, type Outlook, outlookOf, type RestorePoint } from './server/restore-points.js';
 import { RestoreChecks } from './restoring/restore-checks.js';
@@ -22,6 +24,8 @@ export class RestoreOutlook {
     @StoreOf private readonly store: Store,
     @Inject(ResticRunner) private readonly restics: ResticRunner,
     @Inject(RestoreChecks) private readonly checks: RestoreChecks,
+    @Inject(RepositoryDisks) private readonly disks: RepositoryDisks,
+    @ThisMemberOf private readonly thisMember: ThisMember,
   ) {}
 
   /** Lists each repository once, which takes half a second of a core. One that fails or is late is reported, and fails nothing. */
@@ -75,7 +79,10 @@ export class RestoreOutlook {
       const contents = await within(deadlineMs, listed);
       if (contents === undefined)
         throw new Fault('unavailable', `Backup repository "${repository.name}" did not answer within ${deadlineMs / 1000} s`);
-      return { repository, contents, problem: '' };
+      await this.disks.remember(repository.url);
+      const paths = [...new Set(contents.usable.flatMap(({ path }) => path ?? []))];
+      const names = (await within(deadlineMs, this.disks.sharedWith(repository.url, paths))) ?? new Set();
+      return { repository, contents, problem: '', sameDisk: { member: this.thisMember.name, names } };
     } catch (error) {
       return { repository, contents: undefined, problem: publicMessageOf(error) };
     } finally {

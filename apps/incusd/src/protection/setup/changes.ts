@@ -23,6 +23,13 @@ export interface Planned {
 
 export const NOTHING: Planned = { changes: [], notes: [] };
 
+export interface BackupPlan extends Planned {
+  /** They follow all other changes, so that the backups have those. Nothing is undone when one fails. */
+  readonly firstBackups: readonly Change[];
+}
+
+export const WITHOUT_BACKUPS: BackupPlan = { ...NOTHING, firstBackups: [] };
+
 export const joined = (parts: readonly Planned[]): Planned => ({
   changes: parts.flatMap(({ changes }) => changes),
   notes: [...new Set(parts.flatMap(({ notes }) => notes))],

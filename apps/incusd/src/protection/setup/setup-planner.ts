@@ -21,10 +21,11 @@ import { type Peers, PeersOf } from '../../core/member/peers.js';
 import { type ThisMember, ThisMemberOf } from '../../core/member/this-member.js';
 import { StoreOf } from '../../core/store.port.js';
 import { AddressPlanner, filePortDescription } from './address-planner.js';
-import { joined, NOTHING, type Planned } from './changes.js';
+import { BackupPlanner } from './backup-planner.js';
+import { type BackupPlan, joined, NOTHING, type Planned } from './changes.js';
 import { CopyPlanner } from './copy-planner.js';
 import { planHealing, planWithoutHealing } from './healing-plan.js';
-import { planBackups, type PlannedStack, plannedStack, planWithoutReplicas } from './stack-planner.js';
+import { type PlannedStack, plannedStack, planWithoutReplicas } from './stack-planner.js';
 import { markPrefix } from '../../projects/stacks/object-names.js';
 import { serviceNameOf } from '../../projects/stacks/stack-layout.js';
 import { objectsOfStacks } from '../../projects/stacks/stack-objects.js';
@@ -36,7 +37,7 @@ import { staysWithMember } from '../../instances/core/stays-with-member.js';
 const LIST_MAX = 100;
 const NO_CLUSTER = 'This server is not in a cluster. A failover needs two servers and a third member';
 
-export interface SetupPlan extends Planned {
+export interface SetupPlan extends BackupPlan {
   readonly instances: readonly InstanceRecord[];
 }
 
@@ -49,6 +50,7 @@ export class SetupPlanner {
     @PeersOf private readonly peers: Peers,
     @Inject(CopyPlanner) private readonly copies: CopyPlanner,
     @Inject(AddressPlanner) private readonly addresses: AddressPlanner,
+    @Inject(BackupPlanner) private readonly backups: BackupPlanner,
   ) {}
 
   /** @throws Fault */
@@ -57,9 +59,8 @@ export class SetupPlanner {
     if (problem !== undefined) throw invalid(problem);
     const stack = await this.store.read((view) => namedStack(view, caller, post));
     if (stack !== undefined && post.action === 'limit-ports')
-      return { ...this.addresses.limit(caller, stack, post.address, post.ports), instances: [] };
-    if (stack === undefined && (post.service || post.repository || post.schedule || post.no_backups))
-      throw invalid('A service and backups need the name of a stack');
+      return { ...this.addresses.limit(caller, stack, post.address, post.ports), instances: [], firstBackups: [] };
+    if (stack === undefined && post.service) throw invalid('A service needs the name of a stack');
     const instances = await this.store.read((view) => {
       const named = (stack === undefined ? post.instances : namesOf(stack, post)).map((name) => editable(view, caller, name));
       const sharers = post.action === 'enable' ? named.flatMap((instance) => protectedWith(view, instance)) : [];
@@ -69,12 +70,17 @@ export class SetupPlanner {
       return [...new Set([...named, ...added].map(({ name }) => name))].map((name) => editable(view, caller, name));
     });
     for (const instance of instances) this.requireMemberUp(instance);
-    if (post.action === 'disable') return { ...joined(this.disable(caller, instances, post, stack)), instances };
+    if (post.action === 'disable') return { ...joined(this.disable(caller, instances, post, stack)), instances, firstBackups: [] };
     const isAlone = !this.thisMember.isClustered;
-    const backups = stack === undefined ? NOTHING : this.store.readNow((view) => planBackups(view, stack, post, { isRequired: isAlone }));
-    if (stack !== undefined && isAlone && !post.no_backups && !post.members && !post.interval && !post.address)
-      return { changes: backups.changes, notes: [`${NO_CLUSTER}. The stack gets only backups`], instances: [] };
-    return { ...joined([backups, ...(await this.enable(caller, instances, post, stack))]), instances };
+    if (isAlone && (post.no_backups || post.members || post.interval || post.address)) throw invalid(NO_CLUSTER);
+    const backups = await this.backups.plan(caller, post, { stack, instances, isAlone });
+    if (isAlone)
+      return {
+        ...backups,
+        notes: [`${NO_CLUSTER}. ${stack === undefined ? 'The instances get' : 'The stack gets'} only backups`, ...backups.notes],
+        instances: [],
+      };
+    return { ...backups, ...joined([backups, ...(await this.enable(caller, instances, post, stack))]), instances };
   }
 
   /** What is quick and may fail comes first, and what concerns the whole cluster last. */
@@ -84,7 +90,6 @@ export class SetupPlanner {
     post: ProtectionPost,
     stack?: PlannedStack,
   ): Promise<Planned[]> {
-    if (!this.thisMember.isClustered) throw invalid(NO_CLUSTER);
     for (const instance of instances) this.requireQuorumWithout(instance);
     const healing = this.store.readNow((view) => planHealing(view, caller, instances));
     const copies = await this.copies.add(caller, instances, post, stack);

@@ -1,5 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { ProtectionPlan, ProtectionPost } from '@incus/api/cluster/protection-setup.js';
+import { messageOf } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { may } from '../../core/access/authorizer.js';
@@ -28,17 +29,18 @@ export class ProtectionSetup {
   ) {}
 
   async plan(caller: Caller, post: ProtectionPost): Promise<ProtectionPlan> {
-    const { changes, notes } = await this.planner.plan(caller, post);
-    return { changes: changes.map(({ text }) => text), notes };
+    const { changes, notes, firstBackups } = await this.planner.plan(caller, post);
+    return { changes: [...changes, ...firstBackups].map(({ text }) => text), notes };
   }
 
   async begin(caller: Caller, post: ProtectionPost): Promise<Operation> {
-    const { changes, instances } = await this.planner.plan(caller, post);
+    const { changes, instances, firstBackups } = await this.planner.plan(caller, post);
     const enables = post.action === 'enable';
     const description = post.action === 'disable' ? 'Disabling protection' : 'Enabling protection';
-    return this.runs.begin(caller, { description: post.action === 'limit-ports' ? 'Closing ports' : description }, (run) => {
+    return this.runs.begin(caller, { description: post.action === 'limit-ports' ? 'Closing ports' : description }, async (run) => {
       const proof: Change = { text: 'Check the failover', make: () => this.untilAutomatic(run, instances) };
-      return this.workflow.run(run, enables, instances, enables && instances.length > 0 ? [...changes, proof] : changes);
+      await this.workflow.run(run, enables, instances, enables && instances.length > 0 ? [...changes, proof] : changes);
+      await makeBackups(run, firstBackups);
     });
   }
 
@@ -57,4 +59,19 @@ export class ProtectionSetup {
         throw new Error(`Instance ${quote(lacking.name)} would not fail over: ${lacking.reason ?? 'It is no longer replicated'}`);
     }
   }
+}
+
+/** A failed one does not keep the others from being made. */
+async function makeBackups({ caller, steps, progress, note }: Run, backups: readonly Change[]): Promise<void> {
+  const failures: string[] = [];
+  for (const { text, make } of backups) {
+    caller.signal.throwIfAborted();
+    progress(text);
+    await make(steps, caller.signal).catch((error: unknown) => failures.push(messageOf(error)));
+  }
+  if (failures.length > 0)
+    throw new Error(
+      `The protection is set up, but a first backup has failed. Remove the cause, and repeat the command: ${failures.join('. ')}`,
+    );
+  if (backups.length > 0) note('The first backups are stored');
 }

@@ -1,14 +1,11 @@
-/** What `incus protection enable STACK` and `disable STACK` change beside the replicas: the keys of the stack, and its backups. */
-import { invalid, notFound } from '@incus/base/fault.js';
-import { because } from '@incus/base/refusal.js';
+/** What `incus protection enable STACK` and `disable STACK` change beside the replicas: the keys of the stack. */
+import { notFound } from '@incus/base/fault.js';
 import { coded } from '@incus/base/standard-refusal.js';
-import type { ProtectionPost } from '@incus/api/cluster/protection-setup.js';
 import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
 import { STACK_POLICY } from '@incus/api/server/stack-policy.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { quote } from '@incus/api/values/go-text.js';
-import { listBackupRepositories, isGiven } from '@incus/db/repositories/backups/backup-repositories.repository.js';
-import { expand, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
+import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { policyOf } from '@incus/db/repositories/stacks/stack-policy.repository.js';
 import { findStack } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { View } from '@incus/db/store/store.js';
@@ -16,11 +13,7 @@ import { type Caller, link } from '../../core/access/caller.js';
 import { configChanges } from '../../projects/stacks/differences.js';
 import { mayRequest } from '../../projects/stacks/request-rights.js';
 import { servicesOf } from '../../projects/stacks/stack-services.js';
-import { isTimed } from '../../storage/snapshots/snapshot-schedule.js';
-import { holdsStack } from '../backups/core/set-members.js';
-import { type Change, formerValues, keysText, NOTHING, type Planned } from './changes.js';
-
-const USUAL_SCHEDULE = '@daily';
+import { type Change, formerValues, keysText, type Planned } from './changes.js';
 
 export interface PlannedStack {
   readonly project: string;
@@ -54,68 +47,6 @@ export function policyChange(text: string, { project, name, policy }: PlannedSta
     undo: (requests) => requests.send('PATCH', url, { body: { config: before } }),
   };
   return [change];
-}
-
-/** @param isRequired Nothing else would protect the stack. @throws Fault `invalid` */
-export function planBackups(
-  view: View,
-  stack: PlannedStack,
-  post: ProtectionPost,
-  { isRequired }: { readonly isRequired: boolean },
-): Planned {
-  if (post.no_backups) return NOTHING;
-  const named = stack.services.map(({ expandedConfig }) => expandedConfig).filter((config) => config['backups.repository']);
-  const present = named.find(timedOf) ?? named[0];
-  const usable = listBackupRepositories(view)
-    .map(({ name }) => name)
-    .filter((name) => isGiven(view, stack.project, name));
-  const repository = post.repository || stack.policy['backups.repository'] || present?.['backups.repository'] || onlyOf(usable);
-  if (repository === undefined) {
-    const lack = 'The project has no backup repository. Run "incus backup repository create", or ask an administrator for one';
-    if (isRequired || post.schedule) throw invalid(lack);
-    return { changes: [], notes: [`The stack gets no backups. ${lack}, and repeat this command`] };
-  }
-  if (!usable.includes(repository)) throw invalid(`The project has no backup repository ${quote(repository)}`);
-  const schedule = post.schedule || timedOf(stack.policy) || timedOf(present) || USUAL_SCHEDULE;
-  const keys = { 'backups.repository': repository, 'backups.schedule': schedule };
-  if (isTimed(schedule)) requireOneScheduled(stack, repository);
-  const isWhole = stack.services.some(holdsStack);
-  return {
-    changes: policyChange(`Back up stack ${quote(stack.name)} to ${quote(repository)}`, stack, keys),
-    notes: isWhole ? [] : ['No service has backups.volumes=stack, so no backup holds the whole stack. Apply its Compose file again'],
-  };
-}
-
-const timedOf = ({ 'backups.schedule': schedule = '' }: ConfigMap = {}): string => (isTimed(schedule) ? schedule : '');
-
-/** The keys of a service override those of its stack. @throws Fault `invalid` if they would leave the stack without backups */
-function requireOneScheduled({ services }: PlannedStack, repository: string): void {
-  const overrides = services.map(({ name, config, profileContents }) => {
-    const own = config['backups.repository'] ?? repository;
-    if ('backups.schedule' in config) return timedOf(config) ? undefined : { name, key: 'backups.schedule' };
-    return own === repository || timedOf(expand({ config, devices: {} }, profileContents).config)
-      ? undefined
-      : { name, key: 'backups.repository' };
-  });
-  const [first] = overrides;
-  if (first === undefined || overrides.includes(undefined)) return;
-  throw invalid(
-    `The stack would get no backups, because the keys of its services override its own. Unset ${first.key} of instance ${quote(first.name)}`,
-    because('choice-required', '', { label: 'Protect it without backups', flag: '--no-backups' }),
-  );
-}
-
-function onlyOf(repositories: readonly string[]): string | undefined {
-  if (repositories.length <= 1) return repositories[0];
-  throw invalid(
-    `The project has several backup repositories: ${repositories.join(', ')}`,
-    because(
-      'choice-required',
-      '',
-      { label: 'Choose one', flag: '--repository NAME' },
-      { label: 'Protect it without backups', flag: '--no-backups' },
-    ),
-  );
 }
 
 /** Backups stay, because they are what is left after a mistake. */

@@ -20,6 +20,7 @@ const RESTORE: RestoreProtection = {
   backup: 'b',
   problem: '',
   left_out: [],
+  same_disk: false,
   overdue: false,
   proven_at: null,
   drill_error: '',
@@ -47,6 +48,7 @@ test.each<[string, Partial<RestoreProtection>]>([
   ['drill-failed', { drill_error: 'why' }],
   ['volume-left-out', { left_out: ['p/data'] }],
   ['host-path-left-out', { left_out: ['/srv'] }],
+  ['same-disk', { same_disk: true }],
 ])('a backup has the gap %s', async (code, gap) => {
   const [fine, lacking = RESTORE] = withRemedies({ ...WEB, restores: [RESTORE, { ...RESTORE, ...gap }] }, ['away']).restores;
   expect([fine?.x_code, lacking.x_code]).toEqual([undefined, code]);

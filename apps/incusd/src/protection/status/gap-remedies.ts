@@ -50,7 +50,8 @@ export type RestoreGap =
   | 'backup-overdue'
   | 'drill-failed'
   | 'host-path-left-out'
-  | 'volume-left-out';
+  | 'volume-left-out'
+  | 'same-disk';
 
 /** The worst one. @param isSilent The repository cannot be read. */
 export function restoreGapOf(restore: RestoreProtection, isSilent: boolean): RestoreGap | undefined {
@@ -59,12 +60,12 @@ export function restoreGapOf(restore: RestoreProtection, isSilent: boolean): Res
   if (problem !== '') return restorable_to === null ? 'not-restorable' : 'backup-incomplete';
   if (overdue) return 'backup-overdue';
   if (drill_error !== '') return 'drill-failed';
-  if (left_out.length === 0) return undefined;
+  if (left_out.length === 0) return restore.same_disk ? 'same-disk' : undefined;
   return left_out.some((one) => one.startsWith('/')) ? 'host-path-left-out' : 'volume-left-out';
 }
 
 function restoreRemedy(object: Protection, restore: RestoreProtection, isSilent: boolean): Remedy {
-  const { type, name, project, location } = object;
+  const { type, project, location } = object;
   const { repository } = restore;
   const x_code = restoreGapOf(restore, isSilent);
   switch (x_code) {
@@ -78,11 +79,13 @@ function restoreRemedy(object: Protection, restore: RestoreProtection, isSilent:
       return { x_code, x_actions: [runDrill(repository, object)] };
     case 'host-path-left-out':
       return { x_code, x_actions: [atInstance('Set source.backup on its disks', 'config edit', object)] };
-    case 'volume-left-out': {
-      const command = incus('config set', [name, 'backups.volumes=attached'], { project });
-      const include = { ...edit(object), label: 'Include its volumes in the next backups', command };
-      return { x_code, x_field: 'config.backups.volumes', x_actions: [include] };
-    }
+    case 'same-disk':
+      return {
+        x_code,
+        x_actions: [
+          { label: 'Add a repository on a different disk or server', command: incus('backup repository create', ['NAME', 'URL']) },
+        ],
+      };
     default:
       return { x_code, x_actions: [backUp(repository, type, object, location)] };
   }

@@ -30,12 +30,13 @@ function placeOf(_view: View, { name, project, location, expandedDevices }: Inst
 }
 
 const restoresOf = (outlook: ObjectOutlook | undefined): RestoreProtection[] =>
-  (outlook?.points ?? []).map(({ repository, restorableTo, backup, problem, leftOut, leftOutPaths, isOverdue, drill }) => ({
+  (outlook?.points ?? []).map(({ repository, restorableTo, backup, problem, leftOut, isOnSameDisk, isOverdue, drill }) => ({
     repository,
     restorable_to: restorableTo ?? null,
     backup: backup ?? '',
     problem: problem || (outlook?.omission ?? ''),
-    left_out: [...leftOut.map(({ pool, name }) => `${pool}/${name}`), ...leftOutPaths],
+    left_out: [...leftOut],
+    same_disk: isOnSameDisk && !outlook?.points.some((other) => !other.isOnSameDisk && other.restorableTo !== undefined),
     overdue: isOverdue,
     proven_at: (restorableTo && drill?.passedAt) ?? null,
     drill_error: drill?.error ?? '',

@@ -27,7 +27,7 @@ export interface Project {
   readonly givenName: string;
   /** Has only the services of the active profiles. */
   readonly root: YamlValue;
-  readonly inactiveServices: ReadonlySet<string>;
+  readonly inactiveServices: ReadonlyMap<string, YamlValue>;
   readonly usedVariables?: ReadonlySet<string>;
 }
 
@@ -162,7 +162,7 @@ export function loadProject(sources: readonly YamlSource[], options: LoadOptions
   const services = all.map((service) => (isActive(service.get('profiles').texts()) ? withFilesRead(service, files, variables) : undefined));
   if (variables.unset.size > 0)
     files.warn(`${sources[0]?.file}: these variables are not set, and count as empty: ${[...variables.unset].join(', ')}`);
-  const inactiveServices = new Set([...all.entries().keys()].filter((key) => !services.entries().has(key)));
+  const inactiveServices = new Map([...all.entries()].filter(([key]) => !services.entries().has(key)));
   return { name, givenName, root: withField(root, 'services', services), inactiveServices, usedVariables: variables.used };
 }
 

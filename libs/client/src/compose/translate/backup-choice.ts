@@ -26,7 +26,8 @@ export function backupChoice(
   if (chosen.isGiven) return String(chosen.flag());
   const disks = data.disks.filter((disk) => disk.source === source);
   const former = disks.find((disk) => disk.service === service && disk.path === path) ?? disks[0];
-  if (former?.backup) return former.backup;
+  const kept = former?.backup || data.job_paths?.find((one) => one.source === source)?.backup;
+  if (kept) return kept;
   if (!isRelative(written) || data.restricted) return '';
   const leaveOut = (reason: string): string => {
     files.warn(mount.problem(`backups and rollbacks leave out ${source}, because ${reason}. ${ADVICE}`));

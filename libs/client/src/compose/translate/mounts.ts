@@ -99,8 +99,10 @@ function volumeMountOf(value: YamlValue, key: string, path: string, stack: Stack
   const [source, options] = [value.get('source').text(), value.get('volume')];
   requireKnownKeys(options, ['nocopy', 'subpath', 'labels'].slice(0, source === '' ? 3 : 2));
   const below = (name: string): string => [name, options.get('subpath').text()].filter((part) => part !== '').join('/');
+  requireKnownKeys(value.get('x-incus'), ['backup']);
+  const choice = { 'source.backup': !value.get('x-incus').get('backup').flag(true) && 'false' };
   const diskOf = ({ pool, name }: ApplyObject): ConfigMap =>
-    given({ type: 'disk', pool, source: below(name), 'initial.copy': !options.get('nocopy').flag() && 'true' });
+    given({ type: 'disk', pool, source: below(name), 'initial.copy': !options.get('nocopy').flag() && 'true', ...choice });
   if (source === '') {
     const volume = volumeObject(stack, deviceName(stack, `${stack.name}_${key}_`, path).replace('_-', '_'), options);
     return { disk: diskOf(volume), volume };

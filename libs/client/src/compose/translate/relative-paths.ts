@@ -46,7 +46,7 @@ function portablePath(stack: Stack, local: string, source: string): string {
 }
 
 /** Empty for a mount that is no bind. */
-function sourceOf(mount: YamlValue, { root }: Stack): string {
+export function writtenSourceOf(mount: YamlValue, { root }: Stack): string {
   const source = mount.get('source').text();
   if (mount.get('type').text() === 'bind') return source;
   const directory = root.get('volumes').get(source).get('driver_opts').get('device').text();
@@ -60,7 +60,7 @@ const bindsOf = (stack: Stack): Bind[] =>
       .get('volumes')
       .items()
       .flatMap((value) => {
-        const source = sourceOf(value, stack);
+        const source = writtenSourceOf(value, stack);
         return source === '' ? [] : [{ value, service, source, local: localPath(stack, source, value.directory) }];
       }),
   );

@@ -1,4 +1,4 @@
-import type { StackRevision, StackSource } from '@incus/api/server/stack-source.js';
+import type { JobPath, StackRevision, StackSource } from '@incus/api/server/stack-source.js';
 import type { Tx, View } from '../../store/store.js';
 import { findStackById } from './stacks.repository.js';
 
@@ -25,6 +25,13 @@ export const latestRevisionOf = (view: View, setId: number): number => rowsOf(vi
 export function findStackSource(view: View, setId: number, revision: number): StackSource | null {
   const row = view.get<{ source: string | null }>('SELECT source FROM stack_revisions WHERE set_id = ? AND revision = ?', setId, revision);
   return JSON.parse(row?.source ?? 'null') as StackSource | null;
+}
+
+/** Those of the newest revision. */
+export function jobPathsOf(view: View, project: string, set: string): JobPath[] {
+  const sql = `SELECT r.source -> '$.job_paths' AS paths FROM stack_revisions r JOIN applied_sets s ON s.id = r.set_id
+    JOIN projects p ON p.id = s.project_id WHERE p.name = ? AND s.name = ? ORDER BY r.revision DESC LIMIT 1`;
+  return JSON.parse(view.get<{ paths: string | null }>(sql, project, set)?.paths ?? '[]') as JobPath[];
 }
 
 export interface NewRevision extends Pick<StackRevision, 'created_at' | 'author' | 'restores'> {

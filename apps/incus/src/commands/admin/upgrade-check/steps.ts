@@ -40,6 +40,9 @@ const disksOf = (instances: readonly Instance[], isMeant: (disk: ConfigMap) => b
 
 const isRewoundPath = (disk: ConfigMap): boolean => isHostDataDisk(disk) && !isTrue(disk['readonly']) && !isFalse(disk['source.backup']);
 
+const isBackedUp = ({ expanded_config: config = {} }: Instance): boolean => Boolean(config['backups.repository']);
+const backedUp = ({ instances }: ServerFacts): Instance[] => instances.filter(isBackedUp);
+
 const keysWith =
   (values: ConfigMap): Finder =>
   ({ config }) =>
@@ -290,6 +293,25 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
   {
     title: 'The HOME of an image holds',
     action: 'Delete the cached images that set HOME. Move the files of their containers from the home of the user to that of the image.',
+  },
+  {
+    title: 'Backups hold the attached volumes',
+    action: 'Give source.backup=false to each disk whose volume needs no backup.',
+    find: (facts) =>
+      disksOf(
+        backedUp(facts).filter(({ expanded_config: config = {} }) => !config['backups.volumes']),
+        (disk) => Boolean(disk['pool'] && disk['source']) && !isTrue(disk['dependent']) && !disk['source.backup'],
+      ),
+  },
+  {
+    title: 'A backup that lacks data fails',
+    action: 'Set source.backup to true or false on each of these disks.',
+    find: (facts) => disksOf(backedUp(facts), (disk) => isRewoundPath(disk) && !disk['source.backup']),
+  },
+  {
+    title: 'Protection also backs up the server',
+    action: 'Set server.schedule=@never on a repository whose password others know.',
+    find: (facts) => stacksOf(servicesOf(facts).filter(isBackedUp)),
   },
   {
     title: 'Rollbacks and restores include host paths',

@@ -52,6 +52,20 @@ const endsWithBoot = (path: string): boolean => isWithin(path, '/tmp') || /^(dev
 /** The nearest path at or above this one that exists, without links. */
 const existingPart = async (path: string): Promise<string> => (await ifPresent(realpath(path))) ?? existingPart(dirname(path));
 
+/** As {@link KnownPaths.whyUnmounted}. @param known Mount points beside those of `/etc/fstab`. */
+export async function whyUnmounted(given: string, known: readonly string[] = []): Promise<string | undefined> {
+  const path = await existingPart(given);
+  // The kernel mounts such a share when a program opens it.
+  if (mountOf(path)?.type === 'autofs') return undefined;
+  const unmounted = [...known, ...fstabMountPoints()].filter((point) => isWithin(path, point) && mountOf(point)?.mountPoint !== point);
+  for (const point of unmounted) {
+    const file = join(point, NO_MOUNT_FILE);
+    if (!(await isPresent(file)))
+      return `${quote(point)} is not mounted. Mount it. If it is no longer a mount point, create the file ${quote(file)}`;
+  }
+  return undefined;
+}
+
 /**
  * Remembers the host paths with which instances have run, and the file systems that held them. Without that, a start
  * cannot tell a new directory from one on a share that is not mounted.
@@ -126,22 +140,24 @@ export class KnownPaths {
   /** @returns The end of the message, which begins as that of Incus. */
   private async problemOf(instance: InstanceRecord, disk: ConfigMap): Promise<string | undefined> {
     const { source = '' } = disk;
-    const unmounted = await this.unmountedAbove(await existingPart(source));
-    if (unmounted !== undefined)
-      return `: ${quote(unmounted)} is not mounted. Mount it. If it is no longer a mount point, create the file ${quote(join(unmounted, NO_MOUNT_FILE))}`;
+    const unmounted = await this.whyUnmounted(source);
+    if (unmounted !== undefined) return `: ${unmounted}`;
     const hasExisted = this.ownersOf(instance).some((owner) => this.has(owner, source));
     if (!hasExisted || (await isPresent(source))) return undefined;
     return isTrue(disk['source.create']) ? '. It has existed before. Bring it back, or create it to begin with an empty directory' : '';
   }
 
-  private async unmountedAbove(path: string): Promise<string | undefined> {
-    // The kernel mounts such a share when the start opens it.
-    if (mountOf(path)?.type === 'autofs') return undefined;
-    const unmounted = [...this.known.mounts, ...fstabMountPoints()].filter(
-      (point) => isWithin(path, point) && mountOf(point)?.mountPoint !== point,
-    );
-    for (const point of unmounted) if (!(await isPresent(join(point, NO_MOUNT_FILE)))) return point;
-    return undefined;
+  /** @returns Why the file system of a path is not there, and the way out. Undefined: it is. */
+  whyUnmounted(path: string): Promise<string | undefined> {
+    return whyUnmounted(path, this.known.mounts);
+  }
+
+  /** Remembers the file system of a path that no instance mounts. */
+  async noteMount(path: string): Promise<void> {
+    const { mountPoint = '/' } = mountOf(await existingPart(path)) ?? {};
+    if (mountPoint === '/' || this.known.mounts.includes(mountPoint)) return;
+    this.known.mounts.push(mountPoint);
+    await this.saving.now();
   }
 
   /** @returns Whether that was news. */

@@ -1,10 +1,10 @@
 import { quote } from '@incus/api/values/go-text.js';
 import { link } from '../../../core/access/caller.js';
-import { hasFailed, type ScheduledJob, type UncoveredVolume } from '../facts/backup-facts.js';
+import { hasFailed, type ScheduledJob } from '../facts/backup-facts.js';
 import type { ClusterFacts } from '../facts/cluster-facts.js';
 import { type Check, duration, type Finding, incus, named } from './check.js';
 import { COLLECTION } from '../../../protection/backups/backup-repositories.service.js';
-import { type Action, backUp, backUpServer, onMember, runDrill, sending } from '../../../protection/status/mending-actions.js';
+import { type Action, backUp, backUpServer, runDrill, sending } from '../../../protection/status/mending-actions.js';
 
 type Volume = Pick<ScheduledJob, 'project' | 'pool' | 'name' | 'member'>;
 
@@ -18,11 +18,9 @@ interface JobWords {
 const repositoryUrl = (name: string): string => link('default', COLLECTION, name);
 const volumeUrl = ({ project, pool, name }: Volume): string => link(project, 'storage-pools', pool, 'volumes', 'custom', name);
 const volumeText = ({ project, pool, name }: Volume): string => `${named(name, project)} of pool ${quote(pool)}`;
-const setOnVolume = ({ project, pool, name, member: target }: Volume, ...keys: string[]): string =>
-  incus('storage volume set', [pool, name, ...keys], { project, target });
 
 export const backups: Check = (facts) => {
-  const { repositories, jobs, uncovered } = facts.repositoryBackups;
+  const { repositories, jobs } = facts.repositoryBackups;
   const damaged = repositories.filter(({ damage }) => damage !== '');
   const isOfDamage = ({ type, repository }: ScheduledJob): boolean =>
     (type === 'verify' || type === 'prune') && damaged.some(({ name }) => name === repository);
@@ -39,7 +37,6 @@ export const backups: Check = (facts) => {
     ),
     ...jobs.filter((job) => (hasFailed(job) || job.isOverdue) && !isOfDamage(job)).map((job) => ofJob(job, facts)),
     ...jobs.filter(({ omission }) => omission).map(ofOmission),
-    ...uncovered.map(ofUncovered),
   ];
 };
 
@@ -130,22 +127,4 @@ function wordsOf(job: ScheduledJob): JobWords {
         run: backUp(repository, 'instance', job, target),
       };
   }
-}
-
-const ofUncovered = (volume: UncoveredVolume): Finding => ({
-  x_code: 'no-backup-schedule',
-  x_field: 'config.backups.schedule',
-  severity: 'warning',
-  member: volume.member,
-  entity_url: volumeUrl(volume),
-  message: `Volume ${volumeText(volume)} has no backup schedule. The backups of instance ${named(volume.instance.name, volume.instance.project)} do not hold it`,
-  advice: 'Give it a schedule, or set backups.schedule=@never if it needs no backup',
-  commands: [scheduleDaily(volume)],
-});
-
-function scheduleDaily(volume: UncoveredVolume): Action | string {
-  const { repository, member } = volume;
-  const command = setOnVolume(volume, `backups.repository=${repository || 'REPOSITORY'}`, 'backups.schedule=@daily');
-  const config = { 'backups.repository': repository, 'backups.schedule': '@daily' };
-  return repository ? sending('Back it up every day', command, 'PATCH', onMember(volumeUrl(volume), member), { config }) : command;
 }

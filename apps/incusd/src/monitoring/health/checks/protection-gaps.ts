@@ -19,6 +19,7 @@ const RESTORE_GAPS: Readonly<Record<RestoreGap, { readonly check: 'backup' | 're
   'drill-failed': { check: 'backup' },
   'host-path-left-out': { note: 'A host path is left out of the backups of' },
   'volume-left-out': { note: 'An attached volume is left out of the backups of' },
+  'same-disk': { note: 'The only backups are on the same disk as the data of' },
 };
 
 interface Gap {

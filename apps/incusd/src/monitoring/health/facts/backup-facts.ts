@@ -1,7 +1,6 @@
 /** The state of the backups in repositories. It only reads the database, so it also covers the objects on offline members. */
 import type { BackupJob } from '@incus/api/storage/backup-repository.js';
 import { listBackupRepositories } from '@incus/db/repositories/backups/backup-repositories.repository.js';
-import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { listNodes } from '@incus/db/repositories/cluster/nodes.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { clock } from '../../../core/clock.js';
@@ -35,16 +34,10 @@ export interface ScheduledJob extends Pick<BackupJob, 'repository' | 'type' | 'p
   readonly succeededMs: number | undefined;
 }
 
-/** A custom volume without a backup schedule that is attached to an instance with one. */
-export interface UncoveredVolume extends Pick<ScheduledJob, 'project' | 'pool' | 'name' | 'member' | 'repository'> {
-  readonly instance: Pick<InstanceRecord, 'project' | 'name'>;
-}
-
 export interface BackupFacts {
   readonly jobs: readonly ScheduledJob[];
   /** `damage` is empty for a repository in which no verification has found any. */
   readonly repositories: readonly { readonly name: string; readonly damage: string }[];
-  readonly uncovered: readonly UncoveredVolume[];
 }
 
 /** A job without what depends on the time. */
@@ -100,13 +93,12 @@ export function jobAt({ timeless, timing }: KeptJob, nowMs: number): ScheduledJo
 export const repositoriesOf = (view: View): BackupFacts['repositories'] =>
   listBackupRepositories(view).map(({ name, damage }) => ({ name, damage: damage?.text ?? '' }));
 
-/** For metrics: the jobs of these members, and no uncovered volumes. */
+/** For metrics: the jobs of these members. */
 export async function backupFacts(store: Pick<Store, 'readNow'>, holders: Holders): Promise<BackupFacts> {
   const read = new SlicedRead(store);
   const plans = [...(await readSubjectPlans(read, holders)), ...read.now((view) => plansOfRepositories(view))];
   return {
     jobs: await read.collect(plans, (view, slice) => keptJobsOf(view, slice).map((job) => jobAt(job, clock.nowMs()))),
     repositories: read.now(repositoriesOf),
-    uncovered: [],
   };
 }

@@ -6,21 +6,10 @@ import { clock } from '../../../core/clock.js';
 import type { ClusterInstances } from '../../../core/member/own-instances/cluster-instances.js';
 import { DerivedFacts } from '../../../core/member/own-instances/derived-facts.js';
 import { KEPT_SLICE, SlicedRead } from '../../../core/sliced-read.js';
-import { mountsOf } from '../../../projects/stacks/workloads.js';
-import { instancesOfSet, isInSet, volumesIn } from '../../../protection/backups/core/set-members.js';
+import { instancesOfSet } from '../../../protection/backups/core/set-members.js';
 import { instanceSubject, subjectsOf, volumeSubject } from '../../../protection/backups/core/subjects.js';
 import { plansOfRepositories, plansOfSubjects } from '../../../protection/backups/jobs/job-plans.js';
-import {
-  type BackupFacts,
-  isReported,
-  jobAt,
-  type KeptJob,
-  keptJobsOf,
-  memberName,
-  repositoriesOf,
-  type ScheduledJob,
-  type UncoveredVolume,
-} from './backup-facts.js';
+import { type BackupFacts, isReported, jobAt, type KeptJob, keptJobsOf, repositoriesOf, type ScheduledJob } from './backup-facts.js';
 import { verdictAt } from './verdicts.js';
 
 interface OfInstance {
@@ -28,7 +17,6 @@ interface OfInstance {
   /** Also those of its dependent volumes. */
   readonly jobs: readonly KeptJob[];
   readonly dependentIds: readonly number[];
-  readonly uncovered: readonly { readonly id: number; readonly volume: UncoveredVolume }[];
 }
 
 function ofInstance(view: View, instance: InstanceRecord): OfInstance | undefined {
@@ -38,23 +26,11 @@ function ofInstance(view: View, instance: InstanceRecord): OfInstance | undefine
   const plans = plansOfSubjects(view, [...instancesOfSet(view, instance).map(instanceSubject), ...dependents]).filter(
     (plan) => isReported(plan) && (plan.subject?.kind !== 'instance' || plan.subject.id === id),
   );
-  const backup = plans.find(({ kind }) => kind === 'instance');
   return {
     id,
     jobs: keptJobsOf(view, plans),
     dependentIds: dependents.map((volume) => volume.id),
-    uncovered: backup === undefined ? [] : uncoveredOf(view, instance, backup.repositoryName),
   };
-}
-
-function uncoveredOf(view: View, user: InstanceRecord, repository: string): OfInstance['uncovered'] {
-  const instance = { project: user.project, name: user.name };
-  return volumesIn(mountsOf(view, user))
-    .filter((one) => !isInSet(user, one, true) && one.volume.contentType !== 'iso' && !one.volume.config['backups.schedule'])
-    .map(({ volume: { id, project, pool, name, nodeId } }) => ({
-      id,
-      volume: { project, pool, name, member: memberName(view, nodeId), repository, instance },
-    }));
 }
 
 const isOnTime = ({ isOverdue }: ScheduledJob): boolean => !isOverdue;
@@ -76,11 +52,8 @@ export class KeptBackupFacts {
     const nowMs = clock.nowMs();
     const judged = (jobs: readonly KeptJob[]): ScheduledJob[] => jobs.map((job) => verdictAt(job, nowMs, jobAt, isOnTime));
     const dependents = new Set<number>();
-    // A volume of several instances is reported for the first.
-    const uncovered = new Map<number, UncoveredVolume>();
     const visit = (instance: OfInstance): ScheduledJob[] => {
       for (const id of instance.dependentIds) dependents.add(id);
-      for (const { id, volume } of instance.uncovered) if (!uncovered.has(id)) uncovered.set(id, volume);
       return judged(instance.jobs);
     };
     const ofInstances = await read.collect(instances, (_view, slice) => slice.flatMap(visit), KEPT_SLICE);
@@ -95,7 +68,6 @@ export class KeptBackupFacts {
         read.now((view) => judged(keptJobsOf(view, plansOfRepositories(view)))),
       ),
       repositories: read.now(repositoriesOf),
-      uncovered: [...uncovered.values()],
     };
   }
 }

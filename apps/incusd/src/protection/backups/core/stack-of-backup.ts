@@ -6,8 +6,7 @@ import { seriesOfStack } from '@incus/db/repositories/stacks/stack-series.reposi
 import { findStack } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { View } from '@incus/db/store/store.js';
 import { instancesOfStack } from '../../../projects/stacks/policy-adoption.js';
-import { mountsOf } from '../../../projects/stacks/workloads.js';
-import { volumesIn } from './set-members.js';
+import { dataPlacesOf } from '../../../projects/stacks/data-places.js';
 import { APPLY_KEYS } from '@incus/api/server/apply.js';
 
 /**
@@ -18,7 +17,7 @@ export function presentServicesOf(view: View, project: string, backup: Repositor
   const stack = backup.stack && !backup.foreign ? findStack(view, project, STACK_SET_PREFIX + backup.stack.name) : undefined;
   if (stack === undefined) return undefined;
   const services = instancesOfStack(view, stack.id);
-  const volumes = volumesIn(services.flatMap((one) => mountsOf(view, one))).filter(({ volume }) => volume.config[APPLY_KEYS.set]);
+  const volumes = dataPlacesOf(view, services).volumes.filter(({ volume }) => volume.config[APPLY_KEYS.set]);
   const own = [...seriesOfStack(view, stack.id), ...volumes.map(({ volume: { id } }) => findSeries(view, { kind: 'volume', id })?.name)];
   return [backup, ...(backup.volumes ?? [])].some(({ series }) => own.includes(series)) ? services : undefined;
 }

@@ -37,6 +37,8 @@ export interface BackupOrder extends WorkOrder {
   /** Reads everything, not only what has changed. */
   readonly full: boolean;
   /** Stores the images of a stack, also without `backups.images`. */
+  /** See `RepositoryBackupsPost.as_scheduled`. */
+  readonly asScheduled?: boolean | undefined;
   readonly images?: boolean | undefined;
   readonly lockPatienceMs?: number;
 }

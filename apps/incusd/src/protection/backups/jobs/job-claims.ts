@@ -33,8 +33,8 @@ type Work = (before: BackupJobState) => Promise<Partial<BackupJobState>>;
 
 /** The failure of a job that has reached its end: to repeat it at once would only find the same. */
 export class Findings extends Fault {
-  constructor(message: string) {
-    super('internal', message);
+  constructor(message: string, detail: Fault['detail'] = {}) {
+    super('internal', message, detail);
   }
 }
 

@@ -11,12 +11,11 @@ import { mayLackDeepFiles } from '@incus/drivers/restic/deep-files.js';
 import { isReadable } from '@incus/drivers/restic/restore-volume.js';
 import { IncompleteSnapshot, type SavedSnapshot } from '@incus/drivers/restic/save-files.js';
 import { clock } from '../../../core/clock.js';
-import { type ThisMember, ThisMemberOf } from '../../../core/member/this-member.js';
 import { StoreOf } from '../../../core/store.port.js';
-import { backupOf, labelsOf } from '../core/backup-labels.js';
+import { backupOf } from '../core/backup-labels.js';
 import { isComplete, listContents, partsOfSet } from '../core/repository-contents.js';
 import { holdersOf } from '../core/series.js';
-import { findSubject, SERVER_NAME, shownName, type Subject, type AnySubject } from '../core/subjects.js';
+import { findSubject, shownName, type Subject, type AnySubject } from '../core/subjects.js';
 import type { BackupOrder, WorkOrder } from '../core/work-order.js';
 import { ServerBackups } from '../server/server-backups.js';
 import { seriesFor } from './series-names.js';
@@ -29,10 +28,9 @@ import { ensureBackupJob, updateBackupJob } from '@incus/db/repositories/backups
 import { insertBackupRecord } from '@incus/db/repositories/backups/backup-records.repository.js';
 import { listSeriesHolders, noteBackupOfSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
 import { pastMs } from '@incus/base/clock.js';
-import { leftOutText } from '../core/host-data.js';
-import { hostMountsOn } from '../../../projects/stacks/host-mounts.js';
+import { type Lack, lackText } from './lacks.js';
 import { BucketBackups } from './bucket-backups.js';
-import { hostMembers } from './host-members.js';
+import { HostMembers } from './host-members.js';
 import { ImageBackups } from './image-backups.js';
 import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
 import { keepSeriesInStack } from '@incus/db/repositories/stacks/stack-series.repository.js';
@@ -44,7 +42,12 @@ interface Made {
   readonly backup: RepositoryBackup;
   /** Undefined: the control plane, or a path of the host. */
   readonly subject: Pick<AnySubject, 'kind' | 'id'> | undefined;
+  /** The files and services that it lacks. The status shows them until the next backup. */
   readonly omission: string;
+  /** The images that it lacks. Its data is complete without them. */
+  readonly lackingImages?: readonly string[];
+  /** The volumes and paths that it lacks. */
+  readonly lacks?: readonly Lack[];
   readonly archive?: string | undefined;
 }
 
@@ -53,15 +56,19 @@ interface Made {
 export class BackupMaker {
   constructor(
     @StoreOf private readonly store: Store,
-    @ThisMemberOf private readonly thisMember: ThisMember,
+    @Inject(HostMembers) private readonly hostMembers: HostMembers,
     @Inject(SetBackups) private readonly sets: SetBackups,
     @Inject(ServerBackups) private readonly server: ServerBackups,
     @Inject(BucketBackups) private readonly buckets: BucketBackups,
     @Inject(ImageBackups) private readonly images: ImageBackups,
   ) {}
 
-  /** @param warn Gets the names of what the backup lacks. */
-  async make(subject: AnySubject | undefined, order: BackupOrder, warn: (text: string) => void): Promise<RepositoryBackup> {
+  /** @returns With a sentence on each piece of data that the backup lacks. */
+  async make(
+    subject: AnySubject | undefined,
+    order: BackupOrder,
+    warn: (text: string) => void,
+  ): Promise<{ readonly backup: RepositoryBackup; readonly lacking: string[] }> {
     const beganAt = clock.timestamp();
     const made = await this.save(subject, order).catch(async (error: unknown) => {
       if (error instanceof IncompleteSnapshot) await this.discard([error.id], order);
@@ -70,12 +77,9 @@ export class BackupMaker {
     // A verification may have found damage during this backup.
     if (this.store.readNow((view) => findBackupRepository(view, order.repository.name))?.damage !== undefined)
       for (const one of made) await this.prove(one, order);
-    const main = await this.record(made, beganAt, order);
-    for (const { omission } of made) if (omission !== '') warn(omission);
-    const wantsVolumes = ['attached', 'stack'].includes(subject?.config['backups.volumes'] ?? '');
-    if (main.left_out?.length)
-      warn(leftOutText(main.left_out, wantsVolumes ? '' : 'To include them, set backups.volumes=attached on the instance'));
-    return main;
+    const backup = await this.record(made, beganAt, order);
+    for (const text of made.flatMap(({ lackingImages = [] }) => lackingImages)) warn(text);
+    return { backup, lacking: made.flatMap(({ omission, lacks = [] }) => [omission, ...lacks.map(lackText)]).filter(Boolean) };
   }
 
   /** An interrupted run may have stored its backup, and only failed to say so. @returns That backup, which is then recorded. */
@@ -87,7 +91,8 @@ export class BackupMaker {
         ? series === this.server.series()
         : holders.get(series)?.id === subject.id && holders.get(series)?.kind === subject.kind;
     const main = usable.findLast((one) => isOwn(one) && isComplete(one) && (pastMs(one.created_at, clock.nowMs()) ?? 0) >= sinceMs);
-    if (main === undefined) return undefined;
+    // Only a new backup can tell whether the user has excluded what this one has left out.
+    if (main === undefined || main.left_out?.length) return undefined;
     const parts = usable.filter(({ id }) => partsOfSet(main).includes(id));
     // The run may have ended between a backup and the archive of its long paths.
     for (const { id } of [...parts, main]) if (await mayLackDeepFiles(order.restic, id, order.signal)) return undefined;
@@ -102,7 +107,8 @@ export class BackupMaker {
   }
 
   private async saveServer(order: BackupOrder): Promise<Made[]> {
-    const [time, labels] = [clock.timestamp(), labelsOf(SERVER_NAME, this.server.series(), this.thisMember.name)];
+    const time = clock.timestamp();
+    const labels = this.server.labels();
     return [{ backup: rendered({ ...(await this.server.save(order)), labels, time }), subject: undefined, omission: '' }];
   }
 
@@ -113,11 +119,10 @@ export class BackupMaker {
       for (const member of planned) members.push({ ...member, series: await seriesFor(this.store, member, order) });
       return members;
     };
-    const ofMember = plan.paths.size === 0 ? [] : this.store.readNow((view) => hostMountsOn(view, this.thisMember.id));
-    const onHost = await hostMembers(subject, plan.paths, ofMember, order);
+    const onHost = await this.hostMembers.of(subject, plan.paths, order);
     const whole = {
       members: [...onHost.members, ...(await withSeries(plan.members))],
-      leftOut: [...plan.leftOut, ...onHost.leftOut],
+      leftOut: [...plan.leftOut, ...onHost.lacks.map(({ name }) => name)],
       stack: plan.stack && { ...plan.stack, companions: await withSeries(plan.stack.companions) },
     };
     const stored = await this.sets.save(whole, order, (ids) => this.discard(ids, order));
@@ -127,28 +132,27 @@ export class BackupMaker {
       backup: rendered(one),
       archive: one.archive,
       subject: one.member.host ? undefined : one.member.subject,
-      omission: [one.omission, ...(one === main ? lacking : [])].filter(Boolean).join('. '),
+      omission: one.omission ?? '',
+      ...(one === main && { lackingImages: lacking, lacks: [...plan.lacks, ...onHost.lacks] }),
     }));
   }
 
-  /** The claim of the last one records its job. @returns That one. */
+  /** The claim of the last one records how its job has ended. @returns That one. */
   private async record(made: readonly Made[], beganAt: string, { repository }: WorkOrder): Promise<RepositoryBackup> {
     const main = made.at(-1);
     invariant(main !== undefined, 'a set has a member');
     await this.store.transaction(async (tx) => {
-      for (const { backup, subject, omission } of made) {
+      for (const { backup, subject, omission, lackingImages = [] } of made) {
         insertBackupRecord(tx, repository.id, backup.series, {
           backup: backup.id,
           subject: shownName(backup),
           createdAt: backup.created_at,
         });
         if (subject === undefined) continue;
-        noteBackupOfSeries(tx, subject, omission);
-        const job =
-          backup === main.backup
-            ? undefined
-            : ensureBackupJob(tx, { repositoryId: repository.id, kind: subject.kind, objectId: subject.id }, beganAt);
-        if (job) updateBackupJob(tx, { ...job, backup: backup.id, coveredUntil: beganAt, succeededAt: beganAt, failedAt: null, error: '' });
+        noteBackupOfSeries(tx, subject, [omission, ...lackingImages].filter(Boolean).join('. '));
+        const job = ensureBackupJob(tx, { repositoryId: repository.id, kind: subject.kind, objectId: subject.id }, beganAt);
+        const success = backup === main.backup ? {} : { coveredUntil: beganAt, succeededAt: beganAt, failedAt: null, error: '' };
+        if (job) updateBackupJob(tx, { ...job, backup: backup.id, ...success });
         const instance = subject.kind === 'instance' ? findInstanceById(tx, subject.id) : undefined;
         if (instance !== undefined) keepSeriesInStack(tx, instance);
       }

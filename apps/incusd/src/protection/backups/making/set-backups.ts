@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { IncompleteSnapshot, MissingParent } from '@incus/drivers/restic/save-files.js';
-import { conflict, publicMessageOf } from '@incus/base/fault.js';
+import { publicMessageOf } from '@incus/base/fault.js';
 import { Locks } from '@incus/base/locks.js';
 import { hasDisk } from '../core/subjects.js';
 import type { BackupOrder } from '../core/work-order.js';
@@ -37,16 +37,14 @@ export class SetBackups {
     const main = await this.saveInstant(plan, order, discard);
     const stored = main.stored.toSorted((a, b) => plan.members.indexOf(a.member) - plan.members.indexOf(b.member));
     const omissions = [stored.at(-1)?.omission];
-    for (const name of plan.stack?.services.filter((one) => one !== plan.members.at(-1)?.subject.name) ?? []) {
-      const member = plan.stack?.companions.find(({ subject }) => subject.name === name);
+    for (const member of plan.stack?.companions ?? []) {
       try {
-        if (member === undefined) throw conflict('It is on a different member');
         stored.unshift(...(await this.saveInstant({ members: [member], leftOut: [] }, order, discard, main)).stored);
       } catch (error) {
         if (error instanceof IncompleteSnapshot) await discard([error.id]);
         if (order.signal.aborted) await discard(stored.map(({ id }) => id));
         order.signal.throwIfAborted();
-        omissions.push(`The backup lacks the service ${name}: ${publicMessageOf(error)}`);
+        omissions.push(`The backup lacks the service ${member.subject.name}: ${publicMessageOf(error)}`);
       }
     }
     return stored.map((one) => (one === stored.at(-1) ? { ...one, omission: omissions.filter(Boolean).join('. ') } : one));

@@ -4,6 +4,7 @@ import type { SnapshotLabels } from '@incus/drivers/restic/restic-snapshots.js';
 import type { SavedSnapshot } from '@incus/drivers/restic/save-files.js';
 import { clock } from '../../../core/clock.js';
 import { setTags, stackTag, volumeTags } from '../core/backup-labels.js';
+import { JOB_DEVICE } from '../core/set-members.js';
 import type { Subject } from '../core/subjects.js';
 import type { Member, SetPlan } from './set-plan.js';
 import type { Description, SubjectDescriptions } from './subject-descriptions.js';
@@ -65,12 +66,13 @@ export class SetInstant {
 
 /** The disk of a different service is named `SERVICE.DEVICE`. */
 function instanceTags({ members, leftOut, stack }: SetPlan, instanceId: number): string[] {
-  const volumes = members.flatMap(({ mounts, host, series, subject: { pool, name } }) => {
+  const volumes = members.flatMap(({ mounts, host, series, subject: { kind, pool, name } }) => {
+    if (kind === 'instance' && host === undefined) return [];
     const own = mounts.filter(({ instance }) => instance.id === instanceId);
     const mount = own.find(({ isDependent }) => isDependent) ?? own[0] ?? mounts[0];
-    if (mount === undefined) return [];
-    const device = own.length > 0 ? mount.device : `${mount.instance.name}.${mount.device}`;
-    const part = { device, dependent: own.length > 0 && mount.isDependent, pool, name, series };
+    const prefix = own.length > 0 ? '' : `${mount?.instance.name}.`;
+    const device = mount === undefined ? JOB_DEVICE + (host?.name ?? name) : prefix + mount.device;
+    const part = { device, dependent: own.length > 0 && mount?.isDependent === true, pool, name, series };
     return [host === undefined ? part : { ...part, name: host.name, path: host.path, file: host.isFile }];
   });
   const series = members.at(-1)?.series ?? '';

@@ -1,20 +1,21 @@
 import type { View } from '@incus/db/store/store.types.js';
 import { findBackupJob } from '@incus/db/repositories/backups/backup-jobs.repository.js';
-import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volume-rows.js';
-import { isHostDataDisk, STACK_SET_PREFIX } from '@incus/api/server/stack.js';
-import { isTrue } from '@incus/api/values/go-text.js';
+import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
+import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
+import { isTrue, quote } from '@incus/api/values/go-text.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
-import { type Mount, mountsOf, stackOf } from '../../../projects/stacks/workloads.js';
+import { type Mount, stackOf } from '../../../projects/stacks/workloads.js';
 import { hasDisk, instanceSubject, type Subject, volumeSubject } from '../core/subjects.js';
 import type { BackupOrder } from '../core/work-order.js';
-import { holdsStack, instancesOfSet, isInSet, mountsOfSet, volumesIn } from '../core/set-members.js';
-import { demandBackupsOf, objectOf, requireGiven } from '../core/backup-rights.js';
-import { includedPaths, uncoveredPaths } from '../core/host-data.js';
+import { holdsStack, instancesOfSet, isUnscheduled, placesOfSet } from '../core/set-members.js';
+import { objectOf } from '../core/backup-rights.js';
+import { exclusionsBelow, includedPaths, type PathPlace, type VolumePlace } from '../../../projects/stacks/data-places.js';
+import type { Lack } from './lacks.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { may } from '../../../core/access/authorizer.js';
 import { stackNameOf } from '../../../projects/stacks/stack-services.js';
 import { definitionLine } from '../core/stack-definition.js';
-import { isWithin, sourceOf } from '../../../projects/stacks/host-mounts.js';
+import { isWithin } from '../../../projects/stacks/host-mounts.js';
 import { imagesOfServices, type StackImage } from '../core/stored-images.js';
 import { isGiven } from '@incus/db/repositories/backups/backup-repositories.repository.js';
 
@@ -27,7 +28,7 @@ export interface Member {
   readonly parent: string | undefined;
   /** When that began, unless an attempt has failed since. */
   readonly previousAt: string | undefined;
-  /** The disks by which a volume or a host path belongs to the set of an instance. */
+  /** The disks by which a volume or a host path belongs to the set of an instance. That of a job has none. */
   readonly mounts: readonly Mount[];
   readonly host?: HostSource;
 }
@@ -61,7 +62,7 @@ export interface StackPlan<M> {
   readonly images: readonly StackImage[];
 }
 
-type Order = Pick<BackupOrder, 'caller' | 'repository' | 'images'>;
+type Order = Pick<BackupOrder, 'caller' | 'repository' | 'images' | 'asScheduled'>;
 type Planned = Omit<Member, 'series'>;
 
 function memberOf(view: View, { repository }: Order, subject: Subject, mounts: readonly Mount[] = []): Planned {
@@ -69,30 +70,77 @@ function memberOf(view: View, { repository }: Order, subject: Subject, mounts: r
   return { subject, mounts, parent: job?.backup || undefined, previousAt: (job?.error === '' && job.succeededAt) || undefined };
 }
 
-/** @returns Also the host paths to include, with their disks. @throws Fault `forbidden` if the caller may not back up one of the volumes */
-export function planSet(view: View, subject: Subject, order: Order): SetPlan<Planned> & { readonly paths: ReadonlyMap<string, Mount[]> } {
-  if (subject.kind === 'volume') return { members: [memberOf(view, order, subject)], leftOut: [], paths: new Map() };
-  const { caller, repository } = order;
-  const mounts = mountsOfSet(view, subject.instance);
-  const wanted = volumesIn(mounts).filter((one) => isInSet(subject.instance, one, caller === undefined));
-  if (caller !== undefined)
-    for (const { volume } of wanted) {
-      demandBackupsOf(caller, { ...volume, type: 'custom' });
-      requireGiven(view, volume.project, repository.name);
-    }
-  const taken = wanted.map(({ volume }) => volume).filter(({ project }) => isGiven(view, project, repository.name));
-  const disksOf = ({ id }: StorageVolumeRecord): Mount[] => mounts.filter(({ volume }) => volume?.id === id);
-  const readable = mounts.filter(({ instance }) => !hasDisk(subject) && mayBackUp(caller, instance));
-  const paths = includedPaths(view, readable);
-  const onHost = mounts.filter(({ disk }) => isHostDataDisk(disk));
-  const everywhere = instancesOfSet(view, subject.instance).flatMap((one) => mountsOf(view, one));
-  const others = volumesIn(everywhere).filter(({ volume }) => !taken.some(({ id }) => id === volume.id));
+/** A host path to include, with the disks that mount it or something in it. */
+export interface PlannedPath {
+  readonly path: string;
+  readonly mounts: readonly Mount[];
+  /** The excluded paths in it. */
+  readonly exclusions: readonly string[];
+}
+
+interface PlannedSet extends SetPlan<Planned> {
+  readonly paths: readonly PlannedPath[];
+  readonly lacks: readonly Lack[];
+}
+
+/** Each place of the subject's data is a member, a path, a lack, excluded, or in the backup that a different member makes. */
+export function planSet(view: View, subject: Subject, order: Order): PlannedSet {
+  if (subject.kind === 'volume') return { members: [memberOf(view, order, subject)], leftOut: [], paths: [], lacks: [] };
+  const { instance } = subject;
+  const { volumes, paths } = placesOfSet(view, instance);
+  const hereOf = (mounts: readonly Mount[]): Mount[] => mounts.filter((mount) => mount.instance.nodeId === instance.nodeId);
+  const isElsewhere = (mounts: readonly Mount[]): boolean => mounts.length > 0 && hereOf(mounts).length === 0;
+  const asScheduled = order.caller === undefined || order.asScheduled === true;
+  const services = instancesOfSet(view, instance);
+  const others = services.filter(({ nodeId }) => nodeId !== instance.nodeId);
+  const members: Planned[] = [];
+  const lacks: Lack[] = [];
+  const leftOut: string[] = [];
+  for (const place of volumes) {
+    const isOfOthers = isElsewhere(place.mounts) || others.some(({ nodeId }) => nodeId === place.volume.nodeId);
+    const hasOwnJob = !isReachable(view, place, instance) && Boolean(place.volume.config['backups.schedule']);
+    const isWanted = !isOfOthers && !hasOwnJob && !(asScheduled ? isUnscheduled(place) : place.isExcluded);
+    const reason = isWanted ? obstacleToVolume(view, place, instance, order) : undefined;
+    if (reason !== undefined) lacks.push({ name: place.name, reason });
+    if (isWanted && reason === undefined) members.push(memberOf(view, order, volumeSubject(view, place.volume), hereOf(place.mounts)));
+    else leftOut.push(place.name);
+  }
+  const own = paths.filter(({ mounts }) => !isElsewhere(mounts));
+  const mayRead = ({ mounts }: PathPlace): boolean =>
+    !hasDisk(subject) &&
+    (mounts.length === 0 ? services : mounts.map((mount) => mount.instance)).every((one) => mayBackUp(order.caller, one));
+  const included = includedPaths(own.filter(mayRead));
+  for (const place of paths.filter(({ isExcluded }) => !isExcluded)) {
+    if (own.includes(place) && included.some((path) => isWithin(place.name, path))) continue;
+    leftOut.push(place.name);
+    if (own.includes(place)) lacks.push({ name: place.name, reason: place.obstacle ?? 'Back up a container that mounts it' });
+  }
+  // A request goes on to the other members.
+  for (const { name, location } of asScheduled ? others.filter((one) => !hasSchedule(one)) : [])
+    lacks.push({ name: `the service ${name}`, reason: `It is on member ${quote(location)}, and has no backups.schedule` });
+  const mountsIn = (path: string): Mount[] => hereOf(own.filter(({ name }) => isWithin(name, path)).flatMap(({ mounts }) => mounts));
   return {
-    members: [...taken.map((one) => memberOf(view, order, volumeSubject(view, one), disksOf(one))), memberOf(view, order, subject)],
-    paths: new Map(paths.map((path) => [path, onHost.filter((mount) => isWithin(sourceOf(mount.disk), path))])),
-    leftOut: [...others.map(({ volume }) => `${volume.pool}/${volume.name}`), ...uncoveredPaths(everywhere, paths)],
-    stack: planStack(view, subject.instance, order),
+    members: [...members, memberOf(view, order, subject)],
+    paths: included.map((path) => ({ path, mounts: mountsIn(path), exclusions: exclusionsBelow(own, path) })),
+    leftOut,
+    lacks,
+    stack: planStack(view, instance, order),
   };
+}
+
+const hasSchedule = ({ expandedConfig }: InstanceRecord): boolean => Boolean(expandedConfig['backups.schedule']);
+
+const isReachable = (view: View, { volume }: VolumePlace, { nodeId }: InstanceRecord): boolean =>
+  (volume.nodeId ?? nodeId) === nodeId || sharedDriverOf(view, volume.pool) !== undefined;
+
+function obstacleToVolume(view: View, place: VolumePlace, instance: InstanceRecord, { caller, repository }: Order): string | undefined {
+  const { volume } = place;
+  const exclude = 'or exclude it with backups.schedule=@never';
+  if (caller !== undefined && !may(caller, 'can_manage_backups', objectOf({ ...volume, type: 'custom' })))
+    return 'You may not back it up. Ask for the role operator on it';
+  if (!isGiven(view, volume.project, repository.name)) return `Its project may not use the repository. Allow that, ${exclude}`;
+  if (isReachable(view, place, instance)) return undefined;
+  return `It is on member ${quote(volume.location)}. Move it to ${quote(instance.location)}, or give it a backups.schedule of its own`;
 }
 
 const mayBackUp = (caller: Caller | undefined, instance: InstanceRecord): boolean =>

@@ -82,8 +82,9 @@ export async function locate(restics: ResticRunner, found: FoundBackup, path: st
 /** Without this, the empty mount point would look like an empty disk. @param source As in `left_out`. */
 function notInBackup({ reachable }: FoundBackup, path: string, source: string): Fault {
   const hasOwn = reachable.some(({ type, pool, name }) => type === 'custom' && `${pool}/${name}` === source);
-  const key = source.startsWith('/') ? 'source.backup=true on its disk' : 'backups.volumes=attached on the instance';
-  const label = hasOwn ? `Take it from a backup of the volume ${source}` : `To include it in later backups, set ${key}`;
+  const label = hasOwn
+    ? `Take it from a backup of the volume ${source}`
+    : 'To include it in later backups, set source.backup=true on its disk';
   return notFound(
     `The backup has no ${quote(path)}: that is in ${quote(source)}, which it does not hold`,
     because('not-found', 'path', { label }),

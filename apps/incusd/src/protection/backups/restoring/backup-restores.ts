@@ -7,6 +7,7 @@ import type { DescribedBackup } from '@incus/drivers/image/backup/backup-unpack.
 import type { Fill } from '@incus/drivers/storage/contract/specs.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import type { ConfigMap, DevicesMap } from '@incus/api/values/config-map.js';
+import { isRecovering } from '@incus/db/repositories/backups/backup-recovery.repository.js';
 import { takeSeries } from '@incus/db/repositories/backups/backup-series.repository.js';
 import { expand, findInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { findStorageVolume } from '@incus/db/repositories/storage/storage-volumes.repository.js';
@@ -46,6 +47,9 @@ export interface InstanceOptions {
 /** Creates instances and custom volumes from backups, through the gates of an import: nothing in a repository is trusted. */
 @Injectable()
 export class BackupRestores {
+  /** The backups of the host paths that a recovery has dealt with. The backup of each service of a stack names them all. */
+  private readonly recoveredPaths = new Set<string>();
+
   constructor(
     @StoreOf private readonly store: Store,
     @Inject(OperationsService) private readonly operations: OperationsService,
@@ -120,7 +124,10 @@ export class BackupRestores {
       dependents.push({ ...dependent, volume: { ...dependent.volume, config: config ?? {} } });
     }
     await this.createOthers(caller, found, steps, work);
-    await createPaths(paths, { found, described, restored, recordPath }, work);
+    const isRecovery = this.store.readNow(isRecovering);
+    const due = paths.filter(({ part }) => !isRecovery || !this.recoveredPaths.has(part.backup));
+    await createPaths(due, { found, described, restored, recordPath }, work);
+    if (isRecovery) for (const { part } of due) this.recoveredPaths.add(part.backup);
     for (const { part, place } of steps) if (part.series !== '') restored?.set(part.series, place);
     if (restored === undefined && backup.left_out?.length) work.warn(leftOutText(backup.left_out));
     const fillOf = (device?: string): Fill => {

@@ -17,8 +17,10 @@ import { because } from '@incus/base/refusal.js';
 import { shellCommand } from '@incus/base/shell-command.js';
 import type { Caller } from '../../../core/access/caller.js';
 import { isAdministrator } from '../core/backup-rights.js';
+import { JOB_DEVICE } from '../core/set-members.js';
 import { mountsPart } from '../core/host-data.js';
 import type { FoundBackup } from '../core/backup-catalog.js';
+import { whyUnmounted } from '../../../instances/lifecycle/start/known-paths.js';
 import { mayReachHost } from '../../../projects/stacks/host-mounts.js';
 import { partOf, restoreContent, type RestoreWork } from './backup-reading.js';
 import type { Place } from './set-volumes.js';
@@ -123,11 +125,14 @@ export async function createPaths(
 ): Promise<void> {
   for (const { part, path } of paths) {
     const disks = Object.values(described.config.container.expandedDevices).filter((disk) => mountsPart(disk, part));
-    if (restored !== undefined && (restored.has(part.series) || disks.length === 0)) continue;
+    const isOfJob = part.device.startsWith(JOB_DEVICE);
+    if (restored !== undefined && (restored.has(part.series) || (disks.length === 0 && !isOfJob))) continue;
+    const unmounted = await whyUnmounted(path);
+    if (unmounted !== undefined) throw conflict(`Cannot restore ${path}: ${unmounted}`);
     if (!(await hasData(path))) {
       await createPath(path, part, partOf(found, part), work, recordPath);
       restored?.set(part.series, part);
-    } else if (restored !== undefined && disks.some(({ readonly }) => !isTrue(readonly)))
+    } else if (restored !== undefined && (isOfJob || disks.some(({ readonly }) => !isTrue(readonly))))
       throw conflict(
         `${path} has data. Move it away, or bring the stack up and restore it in place`,
         because('choice-required', '', { label: 'Restore in place', flag: '--in-place' }),

@@ -16,8 +16,10 @@ import type { Caller } from '../../../core/access/caller.js';
 import { instanceSubject, type Subject } from '../core/subjects.js';
 import { demand } from '../../../core/access/authorizer.js';
 import { objectOf } from '../core/backup-rights.js';
-import { includedPaths, mountsPart } from '../core/host-data.js';
+import { mountsPart } from '../core/host-data.js';
 import { hostMountsOn, isRedirected, isWithin, sourceOf } from '../../../projects/stacks/host-mounts.js';
+import { dataPlacesOf, exclusionsBelow, includedPaths } from '../../../projects/stacks/data-places.js';
+import { stackNameOf } from '../../../projects/stacks/stack-services.js';
 import { planVolumes, type VolumeStep, withVolumes } from './set-volumes.js';
 import { hostTargetOf, type PathSwap, planSwap } from './host-restores.js';
 import { describedInstance, describedVolume, fillFrom, partOf, type RestoreWork, servicesOfBackup } from './backup-reading.js';
@@ -73,7 +75,7 @@ export async function planInPlace(store: Store, subject: Subject, order: InPlace
   const changed = new Set([subject, ...instances, ...mounts.filter(isReplaced)].map((one) => one.instance.id));
   const users = services.filter(({ id }) => changed.has(id));
   for (const user of users) demand(caller, 'can_edit', objectOf(instanceSubject(user)));
-  return { instances, standIn, volumes, steps, users, paths: await planPaths(store, instance.nodeId, mounts, order) };
+  return { instances, standIn, volumes, steps, users, paths: await planPaths(store, instance, services, order) };
 }
 
 /** The root disks and the configuration of the other services. */
@@ -101,11 +103,12 @@ async function planServices(
 /** Data is replaced only where the instances still keep theirs, or where the user says so. */
 async function planPaths(
   store: Store,
-  nodeId: number,
-  mounts: readonly Mount[],
+  subject: InstanceRecord,
+  services: readonly InstanceRecord[],
   { caller, found, post }: InPlaceOrder,
 ): Promise<InPlacePlan['paths']> {
-  const included = store.readNow((view) => includedPaths(view, mounts));
+  const { paths } = store.readNow((view) => dataPlacesOf(view, services, stackNameOf(view, subject)));
+  const included = includedPaths(paths).filter((path) => exclusionsBelow(paths, path).length === 0);
   const planned = [];
   for (const part of found.backup.volumes ?? []) {
     const options = post.devices?.[part.device] ?? {};
@@ -121,12 +124,10 @@ async function planPaths(
           flag: shellCommand('--device', `${part.device},source=PATH`),
         }),
       );
-    const everyone = store.readNow((view) => hostMountsOn(view, nodeId));
+    const everyone = store.readNow((view) => hostMountsOn(view, subject.nodeId));
     if (await isRedirected(path, everyone))
       throw invalid(`${path} leads through a symbolic link that an instance can change. Remove that link`);
-    const others = everyone.filter(
-      (one) => isWithin(sourceOf(one.disk), path) && !mounts.some(({ instance }) => instance.id === one.instance.id),
-    );
+    const others = everyone.filter((one) => isWithin(sourceOf(one.disk), path) && !services.some(({ id }) => id === one.instance.id));
     if (others.some(isOfRunning)) throw invalid(`A different instance uses ${path}. Stop it for a restore in place`);
     planned.push({ swap: await planSwap(path, part), source: partOf(found, part) });
   }

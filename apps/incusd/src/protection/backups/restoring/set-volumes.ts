@@ -18,6 +18,7 @@ import { isRecovering } from '@incus/db/repositories/backups/backup-recovery.rep
 import { APPLY_KEYS } from '@incus/api/server/apply.js';
 import { because } from '@incus/base/refusal.js';
 import { shellCommand } from '@incus/base/shell-command.js';
+import { JOB_DEVICE } from '../core/set-members.js';
 import { holdersOf } from '../core/series.js';
 import { mountsPart, pathInPart } from '../core/host-data.js';
 
@@ -71,7 +72,8 @@ export function planVolumes(
   return partsOf(backup, described).flatMap((part, index): VolumeStep[] => {
     const { type = 'disk', ...options } = target.devices[part.device] ?? {};
     if (type !== 'disk' || (part.path && (typeof target.mode === 'number' || target.onHost?.includes(part.series)))) return [];
-    if ((target.isCopy || target.restored || part.path) && !isMounted(part, described)) return [];
+    const isOfRestoredJob = part.device.startsWith(JOB_DEVICE) && target.restored !== undefined && target.mode === 'new';
+    if ((target.isCopy || target.restored || part.path) && !isMounted(part, described) && !isOfRestoredJob) return [];
     const place = target.restored?.get(part.series);
     if (place !== undefined) return [{ part, place, isDependent: false, action: 'attach', warning: '' }];
     const pool = options['pool'] ?? (findStoragePool(view, target.nodeId, part.pool) === undefined ? target.pool : part.pool);

@@ -66,7 +66,7 @@ test('renamed objects are restorable to the instant of their set, whatever is ne
     {
       restorableTo: day(2),
       problem: '',
-      leftOut: [{ name: 'logs', dependent: false }],
+      leftOut: ['pool/logs'],
       drill: { at: day(3), error: 'no init', passedAt: day(1) },
     },
     { restorableTo: day(2), problem: '' },

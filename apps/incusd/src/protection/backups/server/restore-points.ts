@@ -9,9 +9,8 @@ import { missingVolumes, type RepositoryContents } from '../core/repository-cont
 import { holdersOf } from '../core/series.js';
 import { isScratch } from '../core/subjects.js';
 import { type JobPlan, plansOfRepositories, readSubjectPlans, statusOf } from '../jobs/job-plans.js';
-import { type Mount, mountsOf } from '../../../projects/stacks/workloads.js';
-import { uncoveredPaths } from '../core/host-data.js';
-import { volumesIn } from '../core/set-members.js';
+import { type DataPlaces, dataPlacesOf } from '../../../projects/stacks/data-places.js';
+import { isUnscheduled } from '../core/set-members.js';
 import { isWithin } from '../../../projects/stacks/host-mounts.js';
 import { customVolumes, lostObjects } from './lost-content.js';
 import { type FoundBackup, recoverySteps } from './recovery-steps.js';
@@ -26,10 +25,10 @@ export interface RestorePoint {
   readonly backup: string | undefined;
   /** Why it cannot be restored from this repository. Empty if it can. */
   readonly problem: string;
-  /** Of an instance: its volumes that this backup does not hold. They may have backups of their own. */
-  readonly leftOut: readonly { readonly id: number; readonly pool: string; readonly name: string; readonly dependent: boolean }[];
-  /** Of an instance: its writable host paths that this backup does not hold, and that the user has not excluded. */
-  readonly leftOutPaths: readonly string[];
+  /** Of an instance: the volumes and host paths that this backup does not hold, and that the user has not excluded. */
+  readonly leftOut: readonly string[];
+  /** One disk has the repository and some of the data. */
+  readonly isOnSameDisk: boolean;
   readonly isScheduled: boolean;
   readonly isOverdue: boolean;
   /** The last recovery drill of an instance. `error` is empty if it passed; `passedAt` is that of the last one that did. */
@@ -59,18 +58,20 @@ export interface Listing {
   /** Undefined: see `problem`. */
   readonly contents: RepositoryContents | undefined;
   readonly problem: string;
+  /** The pools and host paths of one member that are on the disk of the repository. */
+  readonly sameDisk?: { readonly member: string; readonly names: ReadonlySet<string> };
 }
 
 type Known = ReturnType<typeof lostObjects>[number];
 
-/** @returns Also the mounts of the instances, by ID. */
-async function readObjects(read: SlicedRead): Promise<{ readonly objects: Known[]; readonly attached: ReadonlyMap<number, Mount[]> }> {
+/** @returns Also the places of the instances' data, by ID. */
+async function readObjects(read: SlicedRead): Promise<{ readonly objects: Known[]; readonly attached: ReadonlyMap<number, DataPlaces> }> {
   const known = (view: View, records: Parameters<typeof lostObjects>[1]): Known[] =>
     lostObjects(view, records, (location) => location).filter((object) => !isScratch(object));
-  const attached = new Map<number, Mount[]>();
+  const attached = new Map<number, DataPlaces>();
   const ofInstances = (view: View, ids: readonly number[]): Known[] => {
     const instances = listInstancesByIds(view, ids);
-    for (const instance of instances) attached.set(instance.id, mountsOf(view, instance));
+    for (const instance of instances) attached.set(instance.id, dataPlacesOf(view, [instance]));
     return known(view, { instances });
   };
   const others = read.now((view) => known(view, { volumes: customVolumes(view), buckets: listBuckets(view, {}) }));
@@ -100,16 +101,13 @@ export async function outlookOf(read: SlicedRead, listings: readonly Listing[], 
         if (backup === undefined && plan === undefined) return [];
         const problem = listed?.problem || problemOf(backup, plan);
         const held = new Set(backup?.volumes?.map(({ series }) => listed?.holders.get(series)?.id));
-        const mounts = key.kind === 'instance' && backup !== undefined ? (attached.get(key.id) ?? []) : [];
-        const paths = backup?.volumes?.flatMap(({ path }) => path ?? []) ?? [];
-        const below = (backup?.left_out ?? []).filter((name) => name.startsWith('/') && paths.some((path) => isWithin(name, path)));
+        const places = (key.kind === 'instance' && attached.get(key.id)) || NO_PLACES;
+        const homes = [object.pool, ...places.volumes.map(({ volume }) => volume.pool), ...places.paths.map(({ name }) => name)];
         return [
           {
             ...{ repository, problem, ...(problem === '' ? { restorableTo: backup?.created_at, backup: backup?.id } : NO_POINT) },
-            leftOutPaths: [...uncoveredPaths(mounts, paths), ...below],
-            leftOut: volumesIn(mounts).flatMap(({ volume: { id, pool, name }, dependent }) =>
-              held.has(id) ? [] : { id, pool, name, dependent },
-            ),
+            leftOut: backup === undefined ? [] : leftOutOf(backup, places, held),
+            isOnSameDisk: listed?.sameDisk?.member === object.member && homes.some((home) => listed.sameDisk?.names.has(home)),
             isScheduled: Boolean(plan?.schedule),
             isOverdue: plan !== undefined && statusOf(plan, nowMs) === 'overdue',
             drill: drillOf(drills.find(({ repositoryName }) => repositoryName === repository)),
@@ -137,6 +135,22 @@ export async function outlookOf(read: SlicedRead, listings: readonly Listing[], 
       serverBackupAt: contents?.usable.findLast(({ type }) => type === 'server')?.created_at,
     })),
   };
+}
+
+const NO_PLACES: DataPlaces = { volumes: [], paths: [] };
+
+/** @param held The IDs of the volumes in the backup. */
+function leftOutOf(backup: FoundBackup, { volumes, paths }: DataPlaces, held: ReadonlySet<number | undefined>): string[] {
+  const heldPaths = backup.volumes?.flatMap(({ path }) => path ?? []) ?? [];
+  const isHeld = (name: string): boolean => heldPaths.some((path) => isWithin(name, path));
+  const isExcluded = (name: string): boolean => paths.some((place) => place.isExcluded && place.name === name);
+  const lacking = [
+    ...volumes.filter((place) => !isUnscheduled(place) && !held.has(place.volume.id)).map(({ name }) => name),
+    ...paths.filter(({ name }) => !isHeld(name)).map(({ name }) => name),
+    // Such as a file system below a path.
+    ...(backup.left_out ?? []).filter(isHeld),
+  ];
+  return [...new Set(lacking)].filter((name) => !isExcluded(name));
 }
 
 const NO_POINT = { restorableTo: undefined, backup: undefined };

@@ -4,6 +4,7 @@ import { lineageOf } from '@incus/base/lineage.js';
 import { recordCertificate } from '@incus/db/export/exported-certificate.js';
 import type { Store } from '@incus/db/store/store.js';
 import { copyReplica } from '@incus/db/transfer/lost-servers.js';
+import type { SnapshotLabels } from '@incus/drivers/restic/restic-snapshots.js';
 import { type SavedSnapshot, saveFiles } from '@incus/drivers/restic/save-files.js';
 import { mkdir, rm, writeFile } from '@incus/drivers/host/lanes/files.js';
 import { clock } from '../../../core/clock.js';
@@ -34,6 +35,10 @@ export class ServerBackups {
     return `server@${lineageOf(this.store.cluster)}`;
   }
 
+  labels(): SnapshotLabels {
+    return labelsOf(SERVER_NAME, this.series(), this.thisMember.name);
+  }
+
   async save(order: BackupOrder): Promise<SavedSnapshot> {
     const { repository, restic, progress, signal } = order;
     const createdAt = clock.timestamp();
@@ -46,7 +51,7 @@ export class ServerBackups {
       await this.write(directory, { createdAt, repository: repository.name, members });
       const saved = await saveFiles(restic, {
         ...{ directory, signal, full: true, source: 'still', index: 'type: server\n' },
-        labels: labelsOf(SERVER_NAME, this.series(), this.thisMember.name),
+        labels: this.labels(),
         onLocked: progress.onLocked,
         onProgress: progress.step('Saving'),
       });

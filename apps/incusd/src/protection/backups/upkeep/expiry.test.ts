@@ -21,6 +21,11 @@ test('a protected set stays, and an incomplete one does not replace the last com
   expect(expired(backups, ['data1', 'web1', 'web2'], ['data'])).toEqual([]);
 });
 
+test('the last backup of a place stays while the latest one lacks it', () => {
+  const backups = [one('data1'), set('web1', 'data1'), one('data2'), set('web2', 'data2'), one('web3', { left_out: ['p/data'] })];
+  expect(expired(backups, ['web1', 'web2'], ['data'])).toEqual(['data1', 'web1']);
+});
+
 test.each([
   ['1', '100', '100'],
   ['7d,4w', '3,14d', '3,14d,4w'],

@@ -21,7 +21,7 @@ import { ServerBackups } from '../server/server-backups.js';
 import { expiredAmong } from './expiry.js';
 import { isFromFuture } from '@incus/base/clock.js';
 import { type TrustedClock, TrustedClockOf } from '../../../core/member/trusted-clock.js';
-import { instancesOfSet, mountsOfSet, volumesIn } from '../core/set-members.js';
+import { instancesOfSet, placesOfSet } from '../core/set-members.js';
 import { retentionIn, unkeptAmong } from './retention.js';
 
 type Order = Pick<WorkOrder, 'repository' | 'restic' | 'signal'>;
@@ -146,7 +146,7 @@ export class RepositoryPruner {
     const unfinished = await this.store.read((view) => {
       const keys = listJobPlans(view).flatMap(({ repositoryName, state, subject }) => {
         if (repositoryName !== repository.name || !subject || !state || (state.runnerId === null && state.error === '')) return [];
-        const volumes = subject.kind === 'instance' ? volumesIn(mountsOfSet(view, subject.instance)) : [];
+        const volumes = subject.kind === 'instance' ? placesOfSet(view, subject.instance).volumes : [];
         const services = subject.kind === 'instance' ? instancesOfSet(view, subject.instance) : [];
         return [
           keyOf(subject),
