@@ -77,6 +77,9 @@ const QUEUED_PATIENCE_MS = 5_000;
 /** HTTPS clients that were queued during a restart are refused if the start takes longer. */
 const QUEUED_HTTPS_MS = 30_000;
 
+/** systemd starts the daemon again after this exit status, with its sockets. */
+const RESTART_STATUS = 75;
+
 const output = new ProcessOutput();
 
 // Not awaited here: the bundle is a script, which V8 can keep compiled.
@@ -287,7 +290,9 @@ async function runDaemon(given: Flags): Promise<void> {
   // What outlives the daemon for a moment looks like a crash to the service manager.
   await Promise.race([brokerEnded.then(() => lanes.endIdleHelpers()), clock.sleep(HELPERS_END_MS)]);
   log.info('stopped');
-  output.exit(0);
+  if (lifecycle.stopRequest.restarts !== true) output.exit(0);
+  else if (settings.notifySocket) output.exit(RESTART_STATUS);
+  else output.startAgain();
 }
 
 /**

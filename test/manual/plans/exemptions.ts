@@ -12,6 +12,11 @@ export const EXEMPTIONS: readonly Exemption[] = [
     commands: /acme\.agree_tos/,
     reason: 'Needs a public CA. test/release/route-certificates.test.ts runs against a local one',
   })),
+  {
+    page: 'docs/protection/all-servers-lost.md',
+    commands: /recover all/,
+    reason: 'The plan recovers a cluster. test/release/nothing-lost.test.ts runs this command',
+  },
   { page: 'docs/tasks/nas-share.md', commands: /^mount /, reason: 'Needs a NAS. The plan mounts a file system without idmapped mounts' },
   { page: 'docs/start/quickstart.md', commands: /quickstart/, reason: 'Needs the quickstart, which test/system/quickstart.test.ts runs' },
   {

@@ -11,6 +11,8 @@ export interface StopRequest {
   readonly host: boolean;
   /** All members shut down, so nothing is evacuated. */
   readonly isClusterWide?: boolean;
+  /** The daemon starts again by itself. */
+  readonly restarts?: boolean;
 }
 
 /** Clients of a daemon that starts wait this long for it before they hear so. */

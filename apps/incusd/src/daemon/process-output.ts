@@ -36,6 +36,12 @@ export class ProcessOutput {
     process.once('exit', () => libc().exitNow(status));
     process.exit(status);
   }
+
+  /** Replaces this process by a new daemon with the same arguments and the same process ID. */
+  startAgain(): never {
+    process.once('exit', () => process.execve?.(process.execPath, [process.execPath, ...process.execArgv, ...process.argv.slice(1)]));
+    process.exit(0);
+  }
 }
 
 /** In the helper, the name of a descriptor would mean its own. */

@@ -33,6 +33,14 @@ export class InternalController {
     return sync();
   }
 
+  /** For a staged recovery, which takes effect at a start. Instances keep running. */
+  @Put('restart')
+  restart(): Reply {
+    if (!this.lifecycle.requestStop({ force: false, host: false, restarts: true }))
+      throw new Fault('too-many', 'Shutdown already in progress');
+    return sync();
+  }
+
   /** Lets the garbage collector run, where the process was started with it exposed: file handles in tests are counted. */
   @Get('debug/gc')
   collectGarbage(): Reply {

@@ -1,4 +1,4 @@
-import { configMap, list, optionalTimestamp, struct, text } from '../values/go-json.schema.js';
+import { configMap, flag, list, optionalTimestamp, struct, text } from '../values/go-json.schema.js';
 import type { BackupRecoveryPost, RecoveryItemPut, RecoveryPlanPost } from './backup-recovery.js';
 
 export const BackupRecoveryPostSchema = struct<BackupRecoveryPost>({
@@ -6,6 +6,7 @@ export const BackupRecoveryPostSchema = struct<BackupRecoveryPost>({
   backup: text,
   member: text,
   until: optionalTimestamp,
+  continues: flag,
 });
 export const RecoveryPlanPostSchema = struct<RecoveryPlanPost>({ moves: configMap, skipped_repositories: list(text) });
 export const RecoveryItemPutSchema = struct<RecoveryItemPut>({ state: text });

@@ -17,6 +17,8 @@ export interface BackupRecoveryPost {
   member: string;
   /** RFC 3339. Instances and volumes get their latest backup up to this time. Null: their latest. */
   until?: string | null;
+  /** The client restarts the daemon and restores the data itself, so the notices leave these steps out. */
+  continues?: boolean;
 }
 
 export interface RecoveryNotices {

@@ -10,7 +10,7 @@ import { locate } from '../objects/kind.js';
 import { printObjects } from '../objects/listing.js';
 import { deleteVerb, editVerb, getVerb, setVerb, showVerb, unsetVerb } from '../objects/verbs.js';
 import { EXTENSION, refuseSecretKeys, REPOSITORIES_URL, REPOSITORY } from './repository-kind.js';
-import { askPassword, readSecrets, SECRET_FLAGS, SECRETS_HELP } from './secrets.js';
+import { askPassword, readSecrets, SECRET_FLAGS, SECRETS_HELP, secretsOfRepository } from './secrets.js';
 
 const create = command({
   name: 'create',
@@ -32,11 +32,8 @@ incus backup repository create offsite s3:https://s3.example.com/bucket --passwo
   async run({ cli, args, flags }) {
     const config = pairsOf(args.slice(2), (arg) => `Bad key/value pair: ${arg}`);
     refuseSecretKeys(config);
-    const secrets = readSecrets(flags);
-    if (!secrets['password'] && !stdinIsTerminal())
-      throw new Error('The repository needs a password. Use --password-file FILE, or "--password-file -" for standard input');
+    const secrets = await secretsOfRepository(flags);
     const { client, names } = await locate(REPOSITORY, cli, args);
-    secrets['password'] ||= await askPassword();
     const body: BackupRepositoriesPost = { name: names[0]!, url: args[1]!, description: flags.description, config, secrets };
     await client.post(REPOSITORIES_URL, body);
     if (!cli.quiet) printLine(`Backup repository ${body.name} created`);

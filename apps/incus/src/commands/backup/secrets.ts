@@ -5,6 +5,7 @@ import { decodeText } from '@incus/base/text-encoding.js';
 import type { FlagValues } from '../../cli/flags.js';
 import { textFlag } from '../../cli/flags.js';
 import { askHidden } from '../../input/ask-hidden.js';
+import { stdinIsTerminal } from '../../input/key-values.js';
 import { readStdinBytes } from '../../input/stdin-bytes.js';
 import { systemErrorText } from '../../output/system-error.js';
 import { isStandardInput } from '../transfer/backup-file.js';
@@ -30,6 +31,14 @@ export function readSecrets(flags: FlagValues<typeof SECRET_FLAGS>): Record<stri
   // OpenSSH refuses a key with CRLF, or without the last line feed.
   if (keyFile !== '') secrets['ssh.key'] = `${trimSpace(textOf(keyFile, 'SSH key')).replaceAll('\r\n', '\n')}\n`;
   return secrets;
+}
+
+/** The same, with the password from the terminal if no file has it. */
+export async function secretsOfRepository(flags: FlagValues<typeof SECRET_FLAGS>): Promise<Record<string, string>> {
+  const secrets = readSecrets(flags);
+  if (!secrets['password'] && !stdinIsTerminal())
+    throw new Error('The repository needs a password. Use --password-file FILE, or "--password-file -" for standard input');
+  return { ...secrets, password: secrets['password'] || (await askPassword()) };
 }
 
 /** @param content What it is, for an error message. */

@@ -32,7 +32,7 @@ export class RecoveryStager {
     const { repository, restic, contents, backup } = await this.catalog.find(caller, post.repository, post.backup);
     if (backup.type !== 'server') throw invalid(`Backup ${quote(post.backup)} is not a backup of the server`);
     const isLatest = contents.backups.findLast(({ series }) => series === backup.series)?.id === backup.id;
-    const succession = { as: post.member, until: post.until ?? undefined, repository, isLatest };
+    const succession = { as: post.member, until: post.until ?? undefined, repository, isLatest, continues: post.continues === true };
     return this.operations.begin(caller, {
       description: 'Preparing the recovery of lost servers',
       project: '',

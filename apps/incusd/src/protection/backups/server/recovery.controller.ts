@@ -1,4 +1,4 @@
-import { Controller, Delete, Inject, Post, Put } from '@nestjs/common';
+import { Controller, Delete, Get, Inject, Post, Put } from '@nestjs/common';
 import type { BackupRecoveryPost, RecoveryItemPut, RecoveryPlanPost } from '@incus/api/storage/backup-recovery.js';
 import { BackupRecoveryPostSchema, RecoveryItemPutSchema, RecoveryPlanPostSchema } from '@incus/api/storage/backup-recovery.schema.js';
 import type { Caller } from '../../../core/access/caller.js';
@@ -17,6 +17,13 @@ export class RecoveryController {
     @Inject(RecoveryService) private readonly recovery: RecoveryService,
     @Inject(MemberSettings) private readonly members: MemberSettings,
   ) {}
+
+  /** Answers 404 unless the database is restored, and the recovery has not ended. */
+  @Get('1.0/x-backup-recovery')
+  async get(): Promise<Reply> {
+    await this.recovery.requireBegun();
+    return sync();
+  }
 
   @Post('1.0/x-backup-recovery')
   async begin(@CallerOf caller: Caller, @Json(BackupRecoveryPostSchema) post: BackupRecoveryPost): Promise<Reply> {

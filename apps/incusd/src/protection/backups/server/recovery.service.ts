@@ -83,8 +83,13 @@ export class RecoveryService {
     });
   }
 
-  async end(): Promise<void> {
+  /** @throws Fault `not-found` */
+  async requireBegun(): Promise<void> {
     if (!(await this.store.read(isRecovering))) throw noRecovery();
+  }
+
+  async end(): Promise<void> {
+    await this.requireBegun();
     while (await this.store.transaction(async (tx) => deleteSomeRecoveryItems(tx)));
   }
 

@@ -35,6 +35,8 @@ export interface Succession {
   readonly repository: BackupRepositoryRecord;
   /** The repository has no later backup of these servers. */
   readonly isLatest: boolean;
+  /** The client takes the further steps itself. */
+  readonly continues: boolean;
 }
 
 const PRUNING_IS_OFF =
@@ -62,7 +64,7 @@ export class Successor {
   }
 
   /** @param folder Has the files of the backup. @returns Lines for the operator. @throws Fault */
-  async prepare(caller: Caller, folder: string, { as, until, repository, isLatest }: Succession): Promise<string[]> {
+  async prepare(caller: Caller, folder: string, { as, until, repository, isLatest, continues }: Succession): Promise<string[]> {
     const file = join(folder, DATABASE_FILE);
     const manifest = parseManifest(await readFile(join(folder, MANIFEST_FILE), 'utf8'));
     const { certificate } = readExported(file);
@@ -117,10 +119,10 @@ export class Successor {
     ];
     return [
       `At the next start of the daemon, this server becomes ${becomes}. Then it trusts only the clients of the lost servers`,
-      'Make sure that the lost servers are powered off, and run: systemctl restart incusd',
+      ...(continues ? [] : ['Make sure that the lost servers are powered off, and run: systemctl restart incusd']),
       ...(lost.hints.length === 0 ? [] : joining),
       ...(until === undefined ? [] : [`Instances and volumes get their latest backup up to ${until}`]),
-      'Last, run: incus backup recover data',
+      ...(continues ? [] : ['Last, run: incus backup recover data']),
     ];
   }
 
