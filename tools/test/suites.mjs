@@ -193,6 +193,7 @@ export const SUITES = [
     'stack servers',
   ),
   forRelease('backups', 'all-servers-lost. backup- direct-backups. s3-server.', BACKUPS),
+  forRelease('nothing-lost', 'nothing-lost.', BACKUPS, FAILOVERS, daemon('projects/stacks/ protection/setup/ stacks/')),
   forRelease('buckets', 'buckets cephobject', daemon('storage/buckets/ protection/backups/'), STORAGE),
   forRelease('ceph', 'ceph-', STORAGE, CLUSTER),
   forRelease('clients', 'ansible. cli-commands-70. cli-stock-objects. client-70.', CLIENTS),
