@@ -28,7 +28,7 @@ const SYSTEM_ERROR = /\bE(?!RROR|VACUAT)[A-Z]{4,}\b/;
 const UNKNOWN_OUTCOME = /may have succeeded|is not known|saved but not in effect/;
 /** The other command changed the object after the client had read it, broke off its export or backup, or changed what a replica was being updated from. */
 const LOST_RACE =
-  /ETag doesn't match|interrupted by a request to|moved during its backup|The replica on "\w+" was not updated|has no complete replica/;
+  /ETag doesn't match|interrupted by a request to|came into use while|moved during its backup|The replica on "\w+" was not updated|has no complete replica/;
 /** These change the devices of instances without their locks. A copy, a new disk or the update of a replica may then have the old name. */
 const RENAMES = /^(rename a volume|move a volume to a pool)$/;
 const MISSING_REFERENCE = /has no volume|volumes of the instance were changed during/;

@@ -1,9 +1,10 @@
 /** What lies inside an instance, a volume or a bucket. The model keeps only the marker, so each step removes the rest again. */
 import assert from 'node:assert/strict';
-import { BLANK, type Instance, requireThat, UPLOAD, type Volume } from '../world.js';
-import { type Choice, inProject, onMember, type StepKind, UNINTERRUPTED } from './step.js';
+import { BLANK, type Instance, requireThat, UPLOAD, type Volume, type World } from '../world.js';
+import { type Choice, inProject, onMember, type Reasons, type StepKind, UNINTERRUPTED } from './step.js';
 import { query } from '../query.js';
 import { aBucket, anInstance, aVolume, BUCKET, INSTANCE, type Target, VOLUME } from './targets.js';
+import { reasonsAgainstRead } from './volumes.js';
 import { isInService } from '../relations.js';
 
 const upload = (url: string): string => `query -X POST ${url} --data-file ${UPLOAD}`;
@@ -38,7 +39,7 @@ function file(path: string, chooseTarget: typeof anInstance | typeof aVolume): S
   };
 }
 
-function keptExport(path: string, chooseTarget: (choice: Choice) => Target): StepKind {
+function keptExport<T>(path: string, chooseTarget: (choice: Choice) => Target<T>, reasons?: (world: World, owner: T) => Reasons): StepKind {
   return {
     weight: 1,
     route: `POST ${path}/backups`,
@@ -49,6 +50,7 @@ function keptExport(path: string, chooseTarget: (choice: Choice) => Target): Ste
         ...UNINTERRUPTED,
         command: query('POST', target.url('/backups'), { name: 'first', compression_algorithm: 'none' }),
         effect: (world) => target.find(world),
+        mayFail: (world) => reasons?.(world, target.find(world)) ?? {},
         async followUp(then) {
           await then.send('POST', target.url('/backups/first'), { name: 'second' });
           await then.expectGone(target.url('/backups/first'));
@@ -65,7 +67,7 @@ export const CONTENT_STEPS: Record<string, StepKind> = {
   'write a file': file(INSTANCE, anInstance),
   'write a file of a volume': file(VOLUME, aVolume),
   'keep an export': keptExport(INSTANCE, anInstance),
-  'keep an export of a volume': keptExport(VOLUME, aVolume),
+  'keep an export of a volume': keptExport(VOLUME, aVolume, reasonsAgainstRead),
   'keep an export of a bucket': keptExport(BUCKET, aBucket),
   'write a template': {
     weight: 1,

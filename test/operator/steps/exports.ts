@@ -3,6 +3,7 @@ import { dependentsOf, isInService, profileNamesOf, putInstance, putVolume } fro
 import { ANY, get, type Instance, instanceKey, isEmpty, type Place, type SavedInstance, SHARED_POOL, type World } from '../world.js';
 import { copyDependents, copyOf, namingFlags } from './copies.js';
 import { type Choice, inProject, onMember, type Reasons, type Step, type StepKind } from './step.js';
+import { reasonsAgainstRead } from './volumes.js';
 
 export const newFile = (choice: Choice): string => `exports/${choice.name('', 1e6)}.tar.gz`;
 
@@ -78,6 +79,7 @@ export const EXPORT_STEPS: Record<string, StepKind> = {
       return {
         command: `storage volume export ${place.pool} ${place.name} ${file} --force ${onMember(place)}`,
         effect: (world, archive) => (archive.volumeExports[file] = structuredClone(get(world.volumes, key))),
+        mayFail: (world) => reasonsAgainstRead(world, place),
       };
     },
   },

@@ -1,8 +1,13 @@
 /** Custom volumes. */
 import { countsAsMounted, follow, isDependent, isMounted, moveVolume, putVolume, reaches, usersOf } from '../relations.js';
 import { BLANK, get, isEmpty, NOTHING, type Place, requireThat, SHARED_POOL, take, type Volume, volumeKey, type World } from '../world.js';
-import { type Choice, onMember, type Step, type StepKind } from './step.js';
+import { type Choice, onMember, type Reasons, type Step, type StepKind } from './step.js';
 import { query } from '../query.js';
+
+/** The member that reads a volume of the shared pool cannot freeze the instances of others. */
+export const reasonsAgainstRead = (world: World, volume: Place): Reasons => ({
+  'an instance of a different member may write to it': volume.pool === SHARED_POOL && countsAsMounted(world, volumeKey(volume)),
+});
 
 export const newVolume = (place: Place, type: Volume['type']): Volume => ({ ...place, type, marker: BLANK, snapshots: {}, hints: {} });
 
@@ -90,6 +95,7 @@ export const VOLUME_STEPS: Record<string, StepKind> = {
           putVolume(world, { ...source, ...to });
         },
         mayFail: (world) => ({
+          ...reasonsAgainstRead(world, from),
           'an instance uses the target': countsAsMounted(world, volumeKey(to)),
           'the target has moved to a different member meanwhile': (world.volumes[volumeKey(to)] ?? to).member !== member,
         }),
