@@ -127,7 +127,10 @@ export class MemberCheckpoints {
     await forAll([...roots, ...this.volumesOf(task)], async (volume) => {
       const { driver, spec } = this.mounts.usable(volume.pool);
       const draft = await driver.snapshots.draft?.(spec, { pool: spec, from: refOf(volume) }, signal);
-      if (draft !== undefined) ofVolumes.push(draft);
+      if (draft === undefined) return;
+      ofVolumes.push(draft);
+      // The snapshot is synced while the services are held, and then has only the last changes to write.
+      await driver.pools.sync?.(spec);
     });
     for (const path of task.paths) ofPaths.push(await this.copies.begin(task, path));
     await forAll(ofPaths, (mirror) => mirror.draft(signal));
