@@ -55,6 +55,8 @@ export const NEWER_FEATURES = {
   pinnedTargets: 27,
   // Release 0.5.0 closes no NIC for an update, and does not know the task that confirms it.
   closedNics: 27,
+  // Release 0.5.0 leaves the description out of a volume's ETag.
+  describedVolumeEtags: 27,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type NewerFeature = keyof typeof NEWER_FEATURES;

@@ -3,13 +3,14 @@ import { compileFilter } from '@incus/api/filter/filter.js';
 import { splitSnapshotName } from '@incus/api/values/names.js';
 import type { StorageVolume, StorageVolumePost } from '@incus/api/storage/storage-volume.js';
 import { StorageVolumePostSchema } from '@incus/api/storage/storage-volume.schema.js';
-import { storageVolumeEtag } from '@incus/api/server/etag-values.js';
 import { type Caller, link } from '../../core/access/caller.js';
 import { accepted, created, type Reply, sync } from '../../core/http/reply.js';
 import { CallerOf, Json, type ListQuery, ListQueryOf, PathName, QueryOf } from '../../core/http/request.js';
 import { streamed } from '../../core/http/streamed-list.js';
 import { mapSlices } from '../../core/sliced-read.js';
 import { FullVolumesService } from '../volume-listing/full-volumes.service.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { volumeEtag } from './volume-etag.js';
 import { StorageVolumesService } from './storage-volumes.service.js';
 import { VolumeSourceService } from '../volume-migration/volume-source.service.js';
 import type { NamedVolume } from '../core/volume-names.js';
@@ -25,6 +26,7 @@ export class StorageVolumesController {
     @Inject(VolumeSourceService) private readonly sources: VolumeSourceService,
     @Inject(VolumeMoveService) private readonly moves: VolumeMoveService,
     @Inject(MemberVolumeMoves) private readonly memberMoves: MemberVolumeMoves,
+    @PeersOf private readonly peers: Peers,
   ) {}
 
   @Get()
@@ -40,7 +42,7 @@ export class StorageVolumesController {
   @Get(':type/:volume')
   async get(@CallerOf caller: Caller, @ListQueryOf query: ListQuery, @VolumeOfPath named: NamedVolume): Promise<Reply> {
     const volume = await this.volumes.get(caller, named);
-    return sync(query.recursion > 0 ? await this.full.of(caller, named.pool, volume) : volume, storageVolumeEtag(volume));
+    return sync(query.recursion > 0 ? await this.full.of(caller, named.pool, volume) : volume, volumeEtag(this.peers.gate, volume));
   }
 
   @Post(':type/:volume')

@@ -4,12 +4,13 @@ import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { StorageVolume, StorageVolumePut } from '@incus/api/storage/storage-volume.js';
 import { StorageVolumePutPatchSchema, StorageVolumePutSchema } from '@incus/api/storage/storage-volume.schema.js';
-import { storageVolumeEtag } from '@incus/api/server/etag-values.js';
 import type { Caller } from '../../core/access/caller.js';
 import { mergePatch } from '../../core/http/patch.js';
 import { fieldOf } from '../../core/http/fixed-fields.js';
 import { checkIfMatch, type Reply, sync } from '../../core/http/reply.js';
 import { CallerOf, HttpRequest, Json } from '../../core/http/request.js';
+import { type Peers, PeersOf } from '../../core/member/peers.js';
+import { volumeEtag } from './volume-etag.js';
 import { StorageVolumesService } from './storage-volumes.service.js';
 import type { NamedVolume } from '../core/volume-names.js';
 import { VolumeOfPath } from '../core/volume-of-path.js';
@@ -23,6 +24,7 @@ export class VolumeUpdateController {
     @Inject(StorageVolumesService) private readonly volumes: StorageVolumesService,
     @Inject(VolumeUpdateService) private readonly updates: VolumeUpdateService,
     @Inject(VolumeSnapshotsService) private readonly snapshots: VolumeSnapshotsService,
+    @PeersOf private readonly peers: Peers,
   ) {}
 
   @Put(':type/:volume')
@@ -33,13 +35,13 @@ export class VolumeUpdateController {
     @Json(StorageVolumePutSchema) put: StorageVolumePut,
   ): Promise<Reply> {
     if ((put.restore ?? '') !== '') {
-      checkIfMatch(request, storageVolumeEtag(await this.volumes.get(caller, named)));
+      checkIfMatch(request, volumeEtag(this.peers.gate, await this.volumes.get(caller, named)));
       await this.snapshots.restore(caller, named, put.restore ?? '');
       // Without a configuration only the content changes; with one it applies to what was restored.
       if (fieldOf(request.body, 'config') === undefined) return sync();
     }
     await this.updates.update(caller, named, (current) => {
-      if ((put.restore ?? '') === '') checkIfMatch(request, storageVolumeEtag(current));
+      if ((put.restore ?? '') === '') checkIfMatch(request, volumeEtag(this.peers.gate, current));
       return put;
     });
     return sync();
@@ -54,7 +56,7 @@ export class VolumeUpdateController {
   ): Promise<Reply> {
     if (volume.type !== 'custom') throw invalid(`Invalid storage volume type ${quote(volume.type)}`);
     await this.updates.update(caller, volume, (current: StorageVolume) => {
-      checkIfMatch(request, storageVolumeEtag(current));
+      checkIfMatch(request, volumeEtag(this.peers.gate, current));
       return mergePatch<StorageVolumePut>({ config: current.config, description: current.description }, patch);
     });
     return sync();
