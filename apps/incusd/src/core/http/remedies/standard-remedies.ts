@@ -82,7 +82,7 @@ const REMEDIES: Readonly<Record<Exclude<StandardRefusal, Missing>, readonly [cau
   'on-several-members': ['target-required', 'target', () => [{ label: 'Choose the member', flag: '--target MEMBER' }]],
   'key-of-cluster': ['target-not-allowed', 'target', say('Set this key without a target')],
   'member-evacuated': ['member-evacuated', '', () => [{ label: 'Restore the member', command: 'incus cluster restore MEMBER' }]],
-  'no-source-path': ['invalid-device', '', say('Create the path on the server, or correct "source"')],
+  'no-source-path': ['invalid-device', '', say('Mount or create the path on the server, or correct "source"')],
   'unknown-instance-type': ['invalid-value', 'instance_type', say('Write a size such as c2-m4, for 2 CPUs and 4 GiB')],
   'built-in': ['protected', '', say('It always exists. Edit it, or create a different one')],
   'outdated-etag': ['precondition', '', say('The object has changed since it was read. Read it again, and repeat the edit')],
