@@ -3,7 +3,7 @@
  * named its place. `INCUS_TEST_WORKLOADS=FAKE,REAL` sets the numbers of seeds.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
@@ -157,6 +157,26 @@ beforeAll(async () => {
 });
 
 afterAll(() => rmSync(top, { recursive: true }));
+
+test('a recovery starts nothing on a host path that has other data', async () => {
+  const folder = join(top, 'stale');
+  const recover = `backup recover all ${folder}/backups --password-file ${passwordFile}`;
+  const lost = await TestDaemon.start({ name: 'nothing-lost', flags: ['--fake'] });
+  await deploy(lost, join(folder, 'backups'), []);
+  mkdirSync(join(folder, 'data'));
+  ok(lost, `create ${SYSTEM_IMAGE} web`);
+  ok(lost, `config device add web data disk source=${folder}/data path=/data source.backup=true`);
+  ok(lost, 'protection enable web');
+  await lost.dispose();
+  writeFileSync(join(folder, 'data/.gitkeep'), '');
+  const incus = new BackupCommands(await TestDaemon.start({ name: 'nothing-lost', flags: ['--fake'] }));
+  try {
+    expect(incus.refused(recover)).toContain(`${folder}/data has data`);
+    expect(incus.ok(`${recover} --keep-paths`)).toContain('The recovery is finished');
+  } finally {
+    await incus.daemon.dispose();
+  }
+});
 
 test('a disk that is not mounted gets no new repository, and no empty backup', async () => {
   const server = await TestDaemon.start({ name: 'nothing-lost', flags: ['--fake'] });

@@ -9,6 +9,7 @@ const fields = {
   repository: text,
   schedule: text,
   no_backups: flag,
+  no_replicas: flag,
   members: text,
   interval: text,
   address: text,

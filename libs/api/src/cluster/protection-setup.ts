@@ -18,6 +18,8 @@ export interface ProtectionPost {
   readonly repository?: string;
   readonly schedule?: string;
   readonly no_backups?: boolean;
+  /** Only backups, as on a single server. */
+  readonly no_replicas?: boolean;
   /** For `replication.members` and `replication.interval`. Empty: what an instance has stays, and the server chooses the rest. */
   readonly members: string;
   readonly interval: string;

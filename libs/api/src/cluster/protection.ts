@@ -47,7 +47,7 @@ export interface RestoreProtection extends Remedy {
   problem: string;
   /** The attached volumes of an instance that this backup does not hold, as `POOL/NAME`, and such host paths, unless they are excluded. */
   left_out: string[];
-  /** The repository is on the disk of the data, and no other has a backup. The loss of that disk loses both. */
+  /** The repository is on the disk of the data, and no other has a recent backup. The loss of that disk loses both. */
   same_disk: boolean;
   overdue: boolean;
   /** The last recovery drill that passed, and the error of the last drill if that failed. */

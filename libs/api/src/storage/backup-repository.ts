@@ -140,6 +140,8 @@ export interface RepositoryBackupsPost {
  * archive (`X-Incus-Type: directory`).
  */
 export interface RepositoryBackupRestorePost {
+  /** In a recovery: a host path that has data keeps it. Otherwise the restore fails. */
+  keep_paths?: boolean;
   /** Empty: as in the backup. */
   name: string;
   pool: string;

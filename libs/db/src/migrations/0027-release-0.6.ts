@@ -43,15 +43,18 @@ CREATE TABLE former_names (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, type T
 `;
 
 /**
- * Release 0.5.0 protected stacks without the server's own state. One of their repositories gets its backups, unless a tenant has it too.
+ * Release 0.5.0 backed up stacks and instances without the server's own state. One of their repositories gets its backups, unless a tenant has it too.
  * Rules for them would delete those that the user has made by hand.
  */
-export const SERVER_BACKUPS = `
+const SERVER_BACKUPS = `
 UPDATE backup_repositories AS r SET config = json_patch(config, json_object('server.schedule', '@hourly', 'server.keep',
     ifnull(config ->> '$."server.keep"', iif(EXISTS (SELECT 1 FROM backup_jobs WHERE repository_id = r.id AND kind = 'server'), NULL, '24h,7d,4w,12m'))))
   WHERE NOT EXISTS (SELECT 1 FROM backup_repositories WHERE config ->> '$."server.schedule"' IS NOT NULL)
-    AND id = (SELECT min(o.id) FROM backup_repositories o JOIN applied_sets_config c ON c.key = 'backups.repository' AND c.value = o.name
-      WHERE NOT EXISTS (SELECT 1 FROM projects_config WHERE key = 'restricted.backups.repositories'
+    AND id = (SELECT min(o.id) FROM backup_repositories o
+      WHERE o.name IN (SELECT value FROM applied_sets_config WHERE key = 'backups.repository'
+          UNION SELECT value FROM instances_config WHERE key = 'backups.repository'
+          UNION SELECT value FROM profiles_config WHERE key = 'backups.repository')
+        AND NOT EXISTS (SELECT 1 FROM projects_config WHERE key = 'restricted.backups.repositories'
         AND instr(',' || replace(value, ' ', '') || ',', ',' || o.name || ',') > 0));
 `;
 

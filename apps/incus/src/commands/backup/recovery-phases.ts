@@ -23,6 +23,7 @@ export const SERVER_FLAGS = {
 export const DATA_FLAGS = {
   move: listFlag('Restore what a member had on a different one, as LOST=MEMBER'),
   'skip-repository': listFlag('Do without a repository that is lost, too'),
+  'keep-paths': boolFlag('Use the data that host paths have now, as on a disk that has survived'),
   'give-up': boolFlag('End the recovery even if something cannot be restored or started'),
 };
 
@@ -52,7 +53,7 @@ export async function recoverData(cli: Cli, client: IncusClient, flags: FlagValu
   const moves = pairsOf(flags.move ?? [], (arg) => new Error(`Invalid --move ${arg}: use LOST=MEMBER`));
   const body: RecoveryPlanPost = { moves, skipped_repositories: flags['skip-repository'] ?? [] };
   const plan = (await client.post<RecoveryPlan>(`${RECOVERY_URL}/plan`, body)).envelope.metadata;
-  const failures = await new RecoveryRun(client, cli.quiet).carryOut(plan);
+  const failures = await new RecoveryRun(client, cli.quiet, { keep_paths: flags['keep-paths'] }).carryOut(plan);
   for (const line of plan.notices) printErrorLine(line);
   if (failures > 0 && !flags['give-up'])
     throw new Error(

@@ -26,6 +26,7 @@ export class RecoveryRun {
   constructor(
     private readonly client: IncusClient,
     private readonly quiet: boolean,
+    private readonly options: Pick<RepositoryBackupRestorePost, 'keep_paths'> = {},
   ) {}
 
   /** @returns The number of failures. */
@@ -75,7 +76,7 @@ export class RecoveryRun {
     if (step.error !== '') throw new Error(step.error);
     const client = this.client.useProject(step.project);
     if (backup !== null) {
-      const body: RepositoryBackupRestorePost = { name: step.name, pool: step.pool, profiles: settings?.profiles ?? null };
+      const body: RepositoryBackupRestorePost = { name: step.name, pool: step.pool, profiles: settings?.profiles ?? null, ...this.options };
       const url = REPOSITORY.url([backup.repository]) + path`/backups/${backup.id}/restore`;
       const progress = Progress.timed(this.quiet || !showsProgress, `Restoring ${labelOf(step)}`);
       await watchOperation(client.useTarget(target), progress, { method: 'POST', url, body });

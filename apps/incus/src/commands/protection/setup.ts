@@ -36,17 +36,14 @@ incus protection enable shop
     repository: textFlag('Backup repository (default: the only one)'),
     schedule: textFlag('Schedule for the backups (default: @daily)'),
     'no-backups': boolFlag('Make and schedule no backups'),
+    'no-replicas': boolFlag('Make and schedule only backups'),
     'dry-run': DRY_RUN,
   },
   run({ cli, args, flags }) {
     const { address, port: ports = [], members, interval, service, repository, schedule } = flags;
     if ((address === '') !== (ports.length === 0)) throw new Error('--address and --port must be used together');
-    return change(
-      cli,
-      args,
-      { action: 'enable', address, ports, members, interval, service, repository, schedule, no_backups: flags['no-backups'] },
-      flags,
-    );
+    const without = { no_backups: flags['no-backups'], no_replicas: flags['no-replicas'] };
+    return change(cli, args, { action: 'enable', address, ports, members, interval, service, repository, schedule, ...without }, flags);
   },
 });
 

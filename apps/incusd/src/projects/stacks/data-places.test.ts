@@ -91,6 +91,15 @@ test('protection sets no retention that would delete earlier backups', async () 
   expect(changes[0]).toBe('Back up stack "shop" to "r" (backups.repository=r backups.schedule=@daily)');
 });
 
+test("the server is not backed up to a tenant's repository", async () => {
+  await apply({});
+  await slice.ok('POST', '/1.0/projects', { name: 'tenant', config: { restricted: 'true', 'restricted.backups.repositories': 'r' } });
+  const { changes, notes } = await slice.ok<ProtectionPlan>('POST', PLAN, ENABLE);
+  await slice.ok('DELETE', '/1.0/projects/tenant');
+  expect(changes.join()).not.toContain('server');
+  expect(notes).toContainEqual(expect.stringContaining('The server itself gets no backups'));
+});
+
 test('an export names the places that its format leaves out', async () => {
   await apply({ data: { type: 'disk', pool: 'pool', source: 'data', path: '/data' }, app: bind('/srv/app') });
   const answer = await slice.ask('POST', '/1.0/instances/db/backups', {});

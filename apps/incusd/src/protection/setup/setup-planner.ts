@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { conflict, faultFrom, invalid } from '@incus/base/fault.js';
+import { conflict, Fault, faultFrom, invalid } from '@incus/base/fault.js';
 import { shellCommand } from '@incus/base/shell-command.js';
 import type { ProtectionPost } from '@incus/api/cluster/protection-setup.js';
 import { replicationIntervalError, replicationMembersError } from '@incus/api/instances/replication-config.js';
@@ -71,16 +71,16 @@ export class SetupPlanner {
     });
     for (const instance of instances) this.requireMemberUp(instance);
     if (post.action === 'disable') return { ...joined(this.disable(caller, instances, post, stack)), instances, firstBackups: [] };
-    const isAlone = !this.thisMember.isClustered;
-    if (isAlone && (post.no_backups || post.members || post.interval || post.address)) throw invalid(NO_CLUSTER);
+    const { isClustered } = this.thisMember;
+    if (!isClustered && (post.no_backups || post.members || post.interval || post.address)) throw invalid(NO_CLUSTER);
+    const isAlone = !isClustered || post.no_replicas === true;
     const backups = await this.backups.plan(caller, post, { stack, instances, isAlone });
-    if (isAlone)
-      return {
-        ...backups,
-        notes: [`${NO_CLUSTER}. ${stack === undefined ? 'The instances get' : 'The stack gets'} only backups`, ...backups.notes],
-        instances: [],
-      };
-    return { ...backups, ...joined([backups, ...(await this.enable(caller, instances, post, stack))]), instances };
+    const only = `${NO_CLUSTER}. ${stack === undefined ? 'The instances get' : 'The stack gets'} only backups`;
+    if (isAlone) return { ...backups, notes: [...(isClustered ? [] : [only]), ...backups.notes], instances: [] };
+    const failover = await this.enable(caller, instances, post, stack).catch((error: unknown) => {
+      throw backups.firstBackups.length > 0 ? withBackupsAlone(error) : error;
+    });
+    return { ...backups, ...joined([backups, ...failover]), instances };
   }
 
   /** What is quick and may fail comes first, and what concerns the whole cluster last. */
@@ -139,6 +139,12 @@ export class SetupPlanner {
   }
 }
 
+/** What cannot fail over needs backups all the more. */
+function withBackupsAlone(error: unknown): unknown {
+  if (!(error instanceof Fault)) return error;
+  return new Fault(error.kind, `${error.message}. For backups alone, add --no-replicas`, error.detail, { cause: error });
+}
+
 /** An instance of the name comes first. @throws Fault `not-found` */
 function namedStack(view: View, caller: Caller, { stack, instances }: ProtectionPost): PlannedStack | undefined {
   if (stack) return plannedStack(view, caller, stack);
@@ -162,6 +168,8 @@ function problemOf(post: ProtectionPost): string | undefined {
   if (action !== 'enable' && action !== 'disable') return `Invalid action ${quote(action)}: expected enable or disable`;
   if (stack && instances.length > 0) return 'Name either a stack or instances';
   if (post.no_backups && (post.repository || post.schedule)) return 'A repository and a schedule need backups';
+  if (post.no_replicas && (post.no_backups || members || interval || address))
+    return 'Without replicas, there are only backups: no members, interval or address';
   if (action === 'disable' && (post.repository || post.schedule || post.no_backups)) return 'Backups need the action enable';
   if ((instances.length === 0 && !stack) || instances.length > LIST_MAX) return `Name from 1 to ${LIST_MAX} instances`;
   if (action === 'disable')

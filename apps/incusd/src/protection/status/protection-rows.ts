@@ -5,7 +5,7 @@ import { idsByName } from '@incus/db/repositories/instances/instance-ids.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { listBuckets } from '@incus/db/repositories/storage/storage-buckets.repository.js';
-import type { ObjectOutlook, Outlook } from '../backups/restore-outlook.js';
+import type { ObjectOutlook, Outlook, RestorePoint } from '../backups/restore-outlook.js';
 import { customVolumes } from '../backups/server/lost-content.js';
 import { type FailoverGap, noFailover } from '../healing/failover-plans.js';
 import { rootPool } from '../../instances/core/device-selectors.js';
@@ -29,6 +29,13 @@ function placeOf(_view: View, { name, project, location, expandedDevices }: Inst
   return { name, project, location, pool: rootPool(expandedDevices) };
 }
 
+/** As long as a weekly schedule takes, and a day. */
+const STAND_IN_MS = 8 * 86_400_000;
+
+/** Whether a backup on a different disk is about as new as one of this time. */
+const standsIn = ({ isOnSameDisk, restorableTo }: RestorePoint, time: string | undefined): boolean =>
+  !isOnSameDisk && restorableTo !== undefined && Date.parse(time ?? restorableTo) - Date.parse(restorableTo) < STAND_IN_MS;
+
 const restoresOf = (outlook: ObjectOutlook | undefined): RestoreProtection[] =>
   (outlook?.points ?? []).map(({ repository, restorableTo, backup, problem, leftOut, isOnSameDisk, isOverdue, drill }) => ({
     repository,
@@ -36,7 +43,7 @@ const restoresOf = (outlook: ObjectOutlook | undefined): RestoreProtection[] =>
     backup: backup ?? '',
     problem: problem || (outlook?.omission ?? ''),
     left_out: [...leftOut],
-    same_disk: isOnSameDisk && !outlook?.points.some((other) => !other.isOnSameDisk && other.restorableTo !== undefined),
+    same_disk: isOnSameDisk && !outlook?.points.some((other) => standsIn(other, restorableTo)),
     overdue: isOverdue,
     proven_at: (restorableTo && drill?.passedAt) ?? null,
     drill_error: drill?.error ?? '',

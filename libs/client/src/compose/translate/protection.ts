@@ -10,7 +10,7 @@ export function protectionOf(root: YamlValue, stack: string): ProtectionPost | u
   if (!value.isGiven || (value.kind === 'scalar' && !value.flag())) return undefined;
   const usual = { action: 'enable', stack, instances: [], members: '', interval: '', address: '', ports: [] };
   if (value.kind === 'scalar') return usual;
-  requireKnownKeys(value, ['members', 'interval', 'repository', 'schedule', 'backups', 'address', 'ports', 'service']);
+  requireKnownKeys(value, ['members', 'interval', 'repository', 'schedule', 'backups', 'replicas', 'address', 'ports', 'service']);
   return {
     ...usual,
     members: value.get('members').texts().join(','),
@@ -18,6 +18,7 @@ export function protectionOf(root: YamlValue, stack: string): ProtectionPost | u
     repository: value.get('repository').text(),
     schedule: value.get('schedule').text(),
     no_backups: !value.get('backups').flag(true),
+    ...(!value.get('replicas').flag(true) && { no_replicas: true }),
     address: value.get('address').text(),
     service: value.get('service').text(),
     ports: value.get('ports').texts(),

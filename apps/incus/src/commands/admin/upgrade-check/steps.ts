@@ -311,7 +311,7 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
   {
     title: 'Protection also backs up the server',
     action: 'Set server.schedule=@never on a repository whose password others know.',
-    find: (facts) => stacksOf(servicesOf(facts).filter(isBackedUp)),
+    find: (facts) => [...new Set(backedUp(facts).map(({ expanded_config: config = {} }) => `repository ${config['backups.repository']}`))],
   },
   {
     title: 'Rollbacks and restores include host paths',

@@ -1,5 +1,6 @@
 import type { View } from '@incus/db/store/store.types.js';
 import { findBackupJob } from '@incus/db/repositories/backups/backup-jobs.repository.js';
+import { attachmentsOf } from '@incus/db/repositories/storage/volume-attachments.js';
 import { sharedDriverOf } from '@incus/db/repositories/storage/remote-volumes.js';
 import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
@@ -93,12 +94,15 @@ export function planSet(view: View, subject: Subject, order: Order): PlannedSet 
   const asScheduled = order.caller === undefined || order.asScheduled === true;
   const services = instancesOfSet(view, instance);
   const others = services.filter(({ nodeId }) => nodeId !== instance.nodeId);
+  const isShared = ({ volume }: VolumePlace): boolean =>
+    attachmentsOf(view, volume).some((user) => !services.some(({ id }) => id === user.instance.id));
   const members: Planned[] = [];
   const lacks: Lack[] = [];
   const leftOut: string[] = [];
   for (const place of volumes) {
     const isOfOthers = isElsewhere(place.mounts) || others.some(({ nodeId }) => nodeId === place.volume.nodeId);
-    const hasOwnJob = !isReachable(view, place, instance) && Boolean(place.volume.config['backups.schedule']);
+    const hasOwnJob =
+      Boolean(place.volume.config['backups.schedule']) && (!isReachable(view, place, instance) || (asScheduled && isShared(place)));
     const isWanted = !isOfOthers && !hasOwnJob && !(asScheduled ? isUnscheduled(place) : place.isExcluded);
     const reason = isWanted ? obstacleToVolume(view, place, instance, order) : undefined;
     if (reason !== undefined) lacks.push({ name: place.name, reason });

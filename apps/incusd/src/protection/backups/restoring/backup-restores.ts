@@ -125,9 +125,11 @@ export class BackupRestores {
     }
     await this.createOthers(caller, found, steps, work);
     const isRecovery = this.store.readNow(isRecovering);
-    const due = paths.filter(({ part }) => !isRecovery || !this.recoveredPaths.has(part.backup));
-    await createPaths(due, { found, described, restored, recordPath }, work);
-    if (isRecovery) for (const { part } of due) this.recoveredPaths.add(part.backup);
+    const needsEmpty = isRecovery && post.keep_paths !== true;
+    for (const path of paths.filter(({ part }) => !isRecovery || !this.recoveredPaths.has(part.backup))) {
+      await createPaths([path], { found, described, restored, recordPath, needsEmpty }, work);
+      if (isRecovery) this.recoveredPaths.add(path.part.backup);
+    }
     for (const { part, place } of steps) if (part.series !== '') restored?.set(part.series, place);
     if (restored === undefined && backup.left_out?.length) work.warn(leftOutText(backup.left_out));
     const fillOf = (device?: string): Fill => {

@@ -115,28 +115,33 @@ interface PathOwner {
   /** See `InstanceOptions`. */
   readonly restored: Map<string, Place> | undefined;
   readonly recordPath: PathRecorder | undefined;
+  /** A recovery would start the instance on the data that it finds, and the user has not asked for that. */
+  readonly needsEmpty: boolean;
 }
 
 /** Writes those that are missing or empty. @throws Fault `conflict` if a stack would get data of a different time */
 export async function createPaths(
   paths: readonly { readonly part: BackupVolume; readonly path: string }[],
-  { found, described, restored, recordPath }: PathOwner,
+  { found, described, restored, recordPath, needsEmpty }: PathOwner,
   work: RestoreWork,
 ): Promise<void> {
   for (const { part, path } of paths) {
     const disks = Object.values(described.config.container.expandedDevices).filter((disk) => mountsPart(disk, part));
     const isOfJob = part.device.startsWith(JOB_DEVICE);
     if (restored !== undefined && (restored.has(part.series) || (disks.length === 0 && !isOfJob))) continue;
+    // Without a disk here, the path is that of a job or of a different service.
+    const isWritten = disks.length === 0 || disks.some(({ readonly }) => !isTrue(readonly));
     const unmounted = await whyUnmounted(path);
     if (unmounted !== undefined) throw conflict(`Cannot restore ${path}: ${unmounted}`);
     if (!(await hasData(path))) {
       await createPath(path, part, partOf(found, part), work, recordPath);
       restored?.set(part.series, part);
-    } else if (restored !== undefined && (isOfJob || disks.some(({ readonly }) => !isTrue(readonly))))
+    } else if (restored !== undefined && isWritten)
       throw conflict(
         `${path} has data. Move it away, or bring the stack up and restore it in place`,
         because('choice-required', '', { label: 'Restore in place', flag: '--in-place' }),
       );
+    else if (needsEmpty && isWritten) throw conflict(`${path} has data. Move it away, or add --keep-paths if that is the data to run on`);
     else work.warn(`${path} is not restored, and keeps its present content`);
   }
 }

@@ -10,7 +10,6 @@ import { holdersOf } from '../core/series.js';
 import { isScratch } from '../core/subjects.js';
 import { type JobPlan, plansOfRepositories, readSubjectPlans, statusOf } from '../jobs/job-plans.js';
 import { type DataPlaces, dataPlacesOf } from '../../../projects/stacks/data-places.js';
-import { isUnscheduled } from '../core/set-members.js';
 import { isWithin } from '../../../projects/stacks/host-mounts.js';
 import { customVolumes, lostObjects } from './lost-content.js';
 import { type FoundBackup, recoverySteps } from './recovery-steps.js';
@@ -25,7 +24,7 @@ export interface RestorePoint {
   readonly backup: string | undefined;
   /** Why it cannot be restored from this repository. Empty if it can. */
   readonly problem: string;
-  /** Of an instance: the volumes and host paths that this backup does not hold, and that the user has not excluded. */
+  /** Of an instance: the volumes and host paths that this backup does not hold, unless they are excluded or have a schedule. */
   readonly leftOut: readonly string[];
   /** One disk has the repository and some of the data. */
   readonly isOnSameDisk: boolean;
@@ -145,7 +144,9 @@ function leftOutOf(backup: FoundBackup, { volumes, paths }: DataPlaces, held: Re
   const isHeld = (name: string): boolean => heldPaths.some((path) => isWithin(name, path));
   const isExcluded = (name: string): boolean => paths.some((place) => place.isExcluded && place.name === name);
   const lacking = [
-    ...volumes.filter((place) => !isUnscheduled(place) && !held.has(place.volume.id)).map(({ name }) => name),
+    ...volumes
+      .filter(({ isExcluded, volume }) => !isExcluded && !volume.config['backups.schedule'] && !held.has(volume.id))
+      .map(({ name }) => name),
     ...paths.filter(({ name }) => !isHeld(name)).map(({ name }) => name),
     // Such as a file system below a path.
     ...(backup.left_out ?? []).filter(isHeld),
