@@ -208,7 +208,7 @@ export const SUITES = [
     'release/members',
     [
       ...release('cluster-growth. cluster-healing. cluster-moves. cluster-objects. cluster-rejoin.'),
-      ...release('cluster-stale-reads. cluster-witness. daemons-harness. replica-keys.'),
+      ...release('cluster-quorum-loss. cluster-stale-reads. cluster-witness. daemons-harness. replica-keys.'),
     ],
     [...CLUSTER, ...FAILOVERS, ...INSTANCES, ...STORAGE, ...daemon('networks/')],
   ),
@@ -221,7 +221,7 @@ export const SUITES = [
     STORAGE,
   ),
   slow('release/container-memory', release('container-memory'), [...INSTANCES, ...CLUSTER, ...FAILOVERS], 'CRIU', 'stack servers'),
-  slow('release/instance-faults', release('slow-start. stalled-routes. storage-drivers.'), [...INSTANCES, ...BACKUPS]),
+  slow('release/instance-faults', release('kill-nine. slow-start. stalled-routes. storage-drivers.'), [...INSTANCES, ...BACKUPS]),
   forRelease('imports', 'guest-import', INSTANCES, STORAGE, CLIENTS),
   forRelease('journeys', 'journey-', CONSOLE, CLIENTS, daemon('stacks/ protection/ tasks/')),
   slow('release/tasks', release('tasks.'), [...CLUSTER, ...STORAGE, ...daemon('tasks/ protection/replication/')]),
