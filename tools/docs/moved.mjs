@@ -29,4 +29,5 @@ export const MOVED = {
   'reference/older-releases#cpus-of-vms-during-an-upgrade-from-010': 'changelog#releases-before-050-need-a-stop',
   'reference/older-releases#images-from-020': 'changelog#030',
   'start/upgrading#scripts-keep-working': 'changelog',
+  'protection/all-servers-lost#recover': 'protection/all-servers-lost#recover-a-server',
 };
