@@ -77,7 +77,7 @@ export class GroupsService {
           `Cluster member ${quote(bound[0])} cannot leave its only group. Keep it in "members", or add it to a different group first`,
           coded('in-use'),
         );
-      return { group, put, config: put.config ?? group.config, members: [...put.members, ...bound] };
+      return { group, put, bound, config: put.config ?? group.config, members: [...put.members, ...bound] };
     };
     const first = await this.store.read(planned);
     const computed = await this.prepare(first.group.config, first.config, first.members);
@@ -88,6 +88,7 @@ export class GroupsService {
       const context = { description: put.description, members: put.members };
       tx.emit(groupEvent(caller, 'cluster-group-updated', name, context));
     });
+    for (const member of first.bound) caller.warn?.(`Cluster member ${quote(member)} stays in ${quote(name)}, which is its only group`);
   }
 
   async rename(caller: Caller, name: string, newName: string): Promise<void> {

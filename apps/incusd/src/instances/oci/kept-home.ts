@@ -2,6 +2,8 @@
  * Incus and releases up to 0.5.0 replace the `ENV HOME` of an image by the home of its user. A program that was meant to write to a volume
  * has then written to its root disk. Updates carry that directory along, and it stays the home.
  */
+import { conflict } from '@incus/base/fault.js';
+import { isWithin } from '@incus/base/paths.js';
 import { parseOciEnvironment } from '@incus/api/instances/oci-process.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
@@ -20,7 +22,7 @@ export interface KeptHome {
   readonly config: ConfigMap;
 }
 
-/** @param next Of the new image. @returns Undefined if an update replaces the whole root disk. */
+/** @param next Of the new image. @returns Undefined if an update replaces the whole root disk. @throws Fault `conflict` */
 export async function keptHome(instance: InstanceRecord, volumePath: string, next: RuntimeConfig): Promise<KeptHome | undefined> {
   const { expandedConfig: config, expandedDevices } = instance;
   const isOnRoot = (path: string): boolean => path.startsWith('/') && pathsOffDisks([path], expandedDevices).length > 0;
@@ -35,6 +37,13 @@ export async function keptHome(instance: InstanceRecord, volumePath: string, nex
   const { home: path = converted } = await applicationUser(config, former, join(volumePath, 'rootfs'));
   if (next.hasOwnHome && next.environment['HOME'] === path) return undefined;
   if (!isOnRoot(path) || !(await hasWrittenHome(volumePath, path))) return undefined;
+  // The former home would replace the program of the new image.
+  const hasProgram = path !== '/' && isWithin(next.cwd, path);
+  if (hasProgram && next.hasOwnHome)
+    throw conflict(
+      `The container has written to ${path} instead of the HOME of its image, ${next.environment['HOME']}. Copy those files there, set environment.HOME to it, and try again`,
+    );
+  if (hasProgram) return undefined;
   // An image that was converted in the same way does not tell whether it has a home of its own.
   return next.hasOwnHome ? pinned(path) : { path, config: {} };
 }
