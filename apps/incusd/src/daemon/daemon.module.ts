@@ -1,5 +1,5 @@
 import { type DynamicModule, Module } from '@nestjs/common';
-import { DataPlacesOf } from '../instances/exports/data-places.port.js';
+import { DataPlacesOf } from '../instances/core/data-places.port.js';
 import { dataPlacesOf } from '../projects/stacks/data-places.js';
 import type { LocalStore } from '@incus/db/local/local-store.js';
 import type { Store } from '@incus/db/store/store.js';

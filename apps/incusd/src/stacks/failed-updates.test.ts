@@ -2,6 +2,8 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
+import { Fault } from '@incus/base/fault.js';
+import { Skopeo } from '@incus/drivers/image/oci/skopeo.js';
 import type { InstanceEnds } from '@incus/api/instances/instance-end.js';
 import type { Instance } from '@incus/api/instances/instance.js';
 import type { ApplyPlan } from '@incus/api/server/apply.js';
@@ -193,6 +195,25 @@ test('a rollback keeps all data if the trial needs a route, and the plan says so
   expect(await withWorker(url)).toMatch(/restores no data.*web has a route that/);
   expect(await withWorker({ 'healthcheck.command': 'wget https://shop.test' })).toContain('restores no data');
   expect(await withWorker(url, url)).not.toContain('restores no data');
+});
+
+test('a new image is refused while a failure would leave the old one on changed data', async () => {
+  const media = { type: 'disk', source: '/srv/media', path: '/media', required: 'false' };
+  await deploy({ web: { devices: { media } } });
+  await slice.ok('PATCH', '/1.0/instances/web', { config: { 'user.apply.image': 'web:1' } });
+  const registry = jest.spyOn(Skopeo.prototype, 'manifest').mockRejectedValue(new Fault('unavailable', 'needs the stored login'));
+  const source = { type: 'image', protocol: 'oci', server: 'https://127.0.0.1:1', alias: 'web:2' };
+  const errorsOf = async (web: object, others: Changes = {}, post: object = {}): Promise<string> => {
+    const body = { ...shop({ ...others, web: { image: 'web:2', source, devices: { media }, ...web } }), ...post };
+    return (await slice.ok<ApplyPlan>('POST', '/1.0/x-plans/apply', body)).errors.map(({ message }) => message).join();
+  };
+  const excluded = { devices: { media: { ...media, 'source.backup': 'false' } } };
+  const needsRoute = { config: { ...SERVICES.web.config, 'healthcheck.command': 'wget https://shop.test' } };
+  expect(await errorsOf({})).toContain('/srv/media is neither included in rollbacks nor excluded');
+  expect([await errorsOf(excluded), await errorsOf({}, {}, { no_rollback: true })]).toEqual(['', '']);
+  expect(await errorsOf({ ...excluded, ...needsRoute })).toMatch(/clients could write.*set user.compose.rollback=keep on db/);
+  expect(await errorsOf({ ...excluded, ...needsRoute }, { db: { config: { 'user.compose.rollback': 'keep' } } })).toBe('');
+  registry.mockRestore();
 });
 
 test('a database stops for the rollback point of its application, and is up again before that starts', async () => {

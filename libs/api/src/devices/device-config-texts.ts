@@ -39,7 +39,7 @@ export const DISK_TEXTS = {
     '`false`',
   ],
   'source.backup': [
-    'Whether backups include this volume or host path, and the rollbacks of a stack this host path.',
+    'Whether backups include this volume or host path, and the rollbacks of a stack this host path or external volume.',
     '`true` for a volume. Backups fail until a writable host path has a value',
   ],
   'source.create': [

@@ -82,7 +82,13 @@ export async function applyInput(
   await fillVolumes(cli, client, described, makePlan, flags.guardCopy);
   await updateVolumes(cli, client, described);
   // Also without changes: a different run may be under way, and images may be newer.
-  await runOnSet(cli, client, { method: 'POST', url: '/1.0/x-apply', body: { ...post, ...files, discard, stopped } });
+  await runOnSet(cli, client, { method: 'POST', url: '/1.0/x-apply', body: { ...post, ...files, discard, stopped } }).catch(
+    (error: unknown) => {
+      const sent = described.flatMap(({ update }) => update?.source ?? []);
+      if (sent.length > 0) printWarning(`The services keep the new files of ${sent.join(', ')}. To undo that, edit them and apply again`);
+      throw error;
+    },
+  );
   if (serviceCount(input) > 0) await closeDroppedPorts(cli, client, input, { isDryRun: false });
   if (protection !== undefined) await protect(cli, client, protection);
   if (!cli.quiet) await printUrls(client, plan);

@@ -14,7 +14,7 @@ import type { DirectDownload } from '../../storage/exports/direct-download.js';
 import { StreamedExports } from '../../storage/exports/streamed-exports.js';
 import { requireAllowed } from '../../storage/core/restrictions.js';
 import { StoreOf } from '../../core/store.port.js';
-import { DataPlacesOf } from './data-places.port.js';
+import { DataPlacesOf } from '../core/data-places.port.js';
 import { InstancesService } from '../listing/instances.service.js';
 import { renderBackup } from '../listing/backup-render.js';
 import { InstanceExportKind } from './instance-export-kind.js';

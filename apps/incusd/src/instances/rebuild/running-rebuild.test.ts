@@ -216,6 +216,16 @@ test('an update that would delete the data in a VOLUME of the image is refused u
   await done(discarding('/data', '/off'));
 });
 
+test('a running application is not updated while a rollback could not restore a volume that it writes', async () => {
+  const devices = { data: { type: 'disk', pool: 'pool', source: 'data', path: '/data' } };
+  await done(slice.ask('POST', '/1.0/instances', { name: 'app', source: source(), devices, start: true }));
+  await slice.ok('PATCH', '/1.0/instances/app', { config: { 'volatile.container.oci': 'true' } });
+  publish();
+  const answer = await slice.ask('POST', '/1.0/instances/app/rebuild', { source: source(), x_update: true });
+  expect(await slice.outcome(answer)).toContain('a rollback could not restore volume pool/data');
+  expect(await slice.ok('GET', '/1.0/instances/app')).toMatchObject({ status: 'Running' });
+});
+
 test('a source that the project may not use is not asked', async () => {
   const config = { restricted: 'true', 'restricted.images.servers': 'images.example.invalid' };
   await slice.ok('POST', '/1.0/projects', { name: 'tenant', config });

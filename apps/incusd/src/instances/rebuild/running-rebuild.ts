@@ -1,6 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, EVERYDAY, Fault, faultFrom, publicMessageOf } from '@incus/base/fault.js';
 import type { Undo } from '@incus/base/undo.js';
+import { isApplication } from '@incus/api/instances/oci-config.js';
+import { SERVICE_KEY } from '@incus/api/server/stack.js';
 import { findInstanceById, type InstanceRecord, updateInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import { effectiveProject } from '@incus/db/repositories/projects/projects.repository.js';
 import type { Store, Tx } from '@incus/db/store/store.js';
@@ -44,6 +46,7 @@ export class RunningRebuild {
   write(caller: Caller, plan: RebuildPlan, files: ImageFiles | undefined, signal: AbortSignal, waitSeconds: number): Promise<void> {
     refuseProtectedStart(plan.instance);
     this.requireClosable(plan.instance);
+    this.requireWayBack(plan.instance);
     return this.writer.withNewContent(plan, files, signal, async (replace) => {
       signal.throwIfAborted();
       const trial = new Trial(configChanges(plan.instance.config, plan.after.config), plan.after.devices, waitSeconds);
@@ -74,6 +77,16 @@ export class RunningRebuild {
     if (obstacle !== undefined)
       throw conflict(
         `the instance ${obstacle}, so a rollback could take back what clients write to ${volumes.map(volumeTitle).join(', ')}. Stop the instance, take snapshots, and update it then`,
+      );
+  }
+
+  /** The plan of a stack judges its services. @throws Fault `conflict` if the old version of an application could start on migrated data */
+  private requireWayBack(instance: InstanceRecord): void {
+    if (!isApplication(instance.config) || SERVICE_KEY in instance.config) return;
+    const titles = this.volumes.writtenBy(instance).uncovered.flatMap(({ title, isExcluded }) => (isExcluded ? [] : title));
+    if (titles.length > 0)
+      throw conflict(
+        `a rollback could not restore ${titles.join(', ')}. Stop the instance, save that data, and update it then. If no version migrates that data, give its disk source.backup=false`,
       );
   }
 
@@ -108,7 +121,7 @@ export class RunningRebuild {
   private async protectData(instance: InstanceRecord, generation: string, signal: AbortSignal): Promise<string> {
     const { volumes, uncovered } = this.volumes.writtenBy(instance);
     const titles = volumes.map(volumeTitle).join(', ');
-    const others = uncovered.length === 0 ? '' : `. Not rolled back: ${uncovered.join(', ')}`;
+    const others = uncovered.length === 0 ? '' : `. Not rolled back: ${uncovered.map(({ title }) => title).join(', ')}`;
     if (volumes.length === 0) {
       // The caller has given up the files of the root disk, so a host without a firewall can still update.
       if (hasDataOnRoot(instance)) await Promise.allSettled([this.gates.close(instance)]);

@@ -1,9 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { Fault } from '@incus/base/fault.js';
-import { isDependentDisk } from '@incus/api/devices/devices.js';
-import { isHostDataDisk } from '@incus/api/server/stack.js';
-import { isTrue } from '@incus/api/values/go-text.js';
-import { DiskVolumes, isVolumeDisk } from '@incus/db/repositories/admission/disk-volumes.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
@@ -15,14 +11,15 @@ import type { StoredSnapshot } from '../../storage/snapshots/snapshot-kind.js';
 import { Snapshots } from '../../storage/snapshots/snapshots.js';
 import { VolumeSnapshotKind } from '../../storage/volume-snapshots/volume-snapshot-kind.js';
 import { VolumeSnapshotsService } from '../../storage/volume-snapshots/volume-snapshots.service.js';
+import { DataPlacesOf } from '../core/data-places.port.js';
 import { GATE_LIFE_MS } from '../ports/update-gates.js';
 
 /** What an instance can write beside its root disk. */
 export interface WrittenData {
   /** A rollback can restore these. */
   readonly volumes: readonly StorageVolumeRecord[];
-  /** The titles of the others. */
-  readonly uncovered: readonly string[];
+  /** The other volumes, and the host paths. */
+  readonly uncovered: readonly { readonly title: string; readonly isExcluded: boolean }[];
 }
 
 export const volumeTitle = ({ pool, name }: StorageVolumeRecord): string => `volume ${pool}/${name}`;
@@ -41,17 +38,27 @@ export class TrialVolumes {
     @Inject(Snapshots) private readonly snapshots: Snapshots,
     @Inject(VolumeSnapshotKind) private readonly kind: VolumeSnapshotKind,
     @Inject(VolumeSnapshotsService) private readonly restores: VolumeSnapshotsService,
+    @DataPlacesOf private readonly dataPlacesOf: DataPlacesOf,
   ) {}
 
   writtenBy(instance: InstanceRecord): WrittenData {
     return this.store.readNow((view) => {
-      const disks = Object.values(instance.expandedDevices).filter((disk) => !isTrue(disk['readonly']));
-      const dependent = disks.filter(isDependentDisk).map(({ source }) => source);
-      const all = volumesOf(view, instance);
-      const own = all.filter((volume) => !dependent.includes(volume.name) && isOnlyUser(view, instance, volume));
-      const volumes = allowsSnapshots(view, own) ? own : [];
-      const paths = disks.filter(isHostDataDisk).map(({ source }) => `host path ${source}`);
-      return { volumes, uncovered: [...all.filter((volume) => !volumes.includes(volume)).map(volumeTitle), ...paths] };
+      const places = this.dataPlacesOf(view, [instance]);
+      const all = places.volumes.filter(isWritten);
+      const own = all.filter(
+        ({ volume, mounts, isExcluded }) => !isExcluded && !mounts.some((one) => one.isDependent) && isOnlyUser(view, instance, volume),
+      );
+      const covered = allowsSnapshots(
+        view,
+        own.map(({ volume }) => volume),
+      )
+        ? own
+        : [];
+      const others = [
+        ...all.filter((place) => !covered.includes(place)).map(({ volume, isExcluded }) => ({ title: volumeTitle(volume), isExcluded })),
+        ...places.paths.filter(isWritten).map(({ name, isExcluded }) => ({ title: `host path ${name}`, isExcluded })),
+      ];
+      return { volumes: covered.map(({ volume }) => volume), uncovered: others };
     });
   }
 
@@ -82,8 +89,8 @@ export class TrialVolumes {
   }
 
   private saved(instance: InstanceRecord, name: string): { volume: StorageVolumeRecord; snapshot: StoredSnapshot }[] {
-    const volumes = this.store.readNow((view) => volumesOf(view, instance));
-    return volumes.flatMap((volume) => {
+    const volumes = this.store.readNow((view) => this.dataPlacesOf(view, [instance]).volumes);
+    return volumes.flatMap(({ volume }) => {
       const snapshot = this.find(volume, name);
       return snapshot === undefined ? [] : [{ volume, snapshot }];
     });
@@ -99,12 +106,8 @@ export class TrialVolumes {
   }
 }
 
-function volumesOf(view: View, instance: InstanceRecord): StorageVolumeRecord[] {
-  const finder = new DiskVolumes(view);
-  const disks = Object.values(instance.expandedDevices).filter((disk) => isVolumeDisk(disk) && !isTrue(disk['readonly']));
-  const volumes = disks.flatMap((disk) => finder.of(instance, disk) ?? []).filter(({ contentType }) => contentType !== 'iso');
-  return [...new Map(volumes.map((volume) => [volume.id, volume])).values()];
-}
+const isWritten = ({ mounts }: { readonly mounts: readonly { readonly isWritable: boolean }[] }): boolean =>
+  mounts.some(({ isWritable }) => isWritable);
 
 const isOnlyUser = (view: View, { id, nodeId }: InstanceRecord, volume: StorageVolumeRecord): boolean =>
   (volume.nodeId ?? nodeId) === nodeId && attachmentsOf(view, volume).every(({ instance }) => instance.id === id);

@@ -50,7 +50,7 @@ interface PathUse {
 }
 
 /** Guests mount these to reach the kernel, devices and sockets. */
-const WITHOUT_DATA = /^\/(proc|sys|(var\/)?run(?!\/media)|dev(?=$|\/shm$|\/(bus|dri|dvb|input|net|serial|snd)\b))(\/|$)/;
+export const WITHOUT_DATA = /^\/(proc|sys|(var\/)?run(?!\/media)|dev(?=$|\/shm$|\/(bus|dri|dvb|input|net|serial|snd)\b))(\/|$)/;
 
 /** @param stack The set of the instances' stack, such as `compose.shop`. It adds the places of its jobs and inactive services. */
 export function dataPlacesOf(view: View, instances: readonly InstanceRecord[], stack?: string): DataPlaces {

@@ -38,6 +38,7 @@ import { PlannedTraffic } from './planned-traffic.js';
 import { refuseEmptyTwin, type StackVolume, volumesOfStack } from '../../projects/stacks/moved-volumes.js';
 import { createProtected, noteAdditions } from './core/manual-settings.js';
 import { updateScope } from './updates/update-scope.js';
+import { changesImage } from './updates/way-back.js';
 import { withFormerRoots } from './updates/former-roots.js';
 import { DefaultLimits } from './core/default-limits.js';
 import { remedyFor } from '../../core/http/remedies/remedy-for.js';
@@ -96,12 +97,12 @@ export class ApplyPlanner {
     const order = orderOf(isCompose(post.set) ? await this.imageVolumes.add(caller, post.set, given, facts.pulled) : given);
     const { objects } = order;
     const { plan, checkpointed } = await this.bestPlan(caller, post, order, facts);
-    if (!plan.changes.some((change) => change.fresh_root)) return { plan, objects, checkpointed };
+    if (!plan.changes.some((change) => change.fresh_root || changesImage(change))) return { plan, objects, checkpointed };
     // A client without these fields may send the requests of the plan itself, and then takes no snapshots.
     const isRunByServer = facts.isShown !== true || post.merge === true || post.merge_is_default === true;
     const scope =
       isCompose(post.set) && isRunByServer ? this.store.readNow((view) => updateScope(view, caller, post, plan, objects)) : undefined;
-    return { plan: withFormerRoots(plan, scope), objects, checkpointed };
+    return { plan: withFormerRoots({ ...plan, errors: [...plan.errors, ...(scope?.errors ?? [])] }, scope), objects, checkpointed };
   }
 
   private bestPlan(caller: Caller, post: ApplyPost, order: Order, facts: RunFacts): Promise<Draft> {

@@ -283,6 +283,11 @@ export const UPGRADE_STEPS: readonly UpgradeStep[] = [
     action: 'Set user.compose.rollback=keep on each database that must stay open during the updates of others.',
   },
   {
+    title: 'A new image needs a way back',
+    action: 'Set source.backup to true or false on each of these disks.',
+    find: (facts) => disksOf(servicesOf(facts), (disk) => isRewoundPath(disk) && !disk['source.backup']),
+  },
+  {
     title: 'A first apply waits for its services',
     action: 'Give --wait-timeout to scripts that start a service which is slow to become healthy.',
   },

@@ -2,8 +2,9 @@
 import { messageOf } from '@incus/base/fault.js';
 import { EXIT_STATUS_KEY, isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
 import type { InstanceState } from '@incus/api/instances/instance-state.js';
-import { applyTitle } from '@incus/api/server/apply.js';
+import { APPLY_KEYS, applyTitle } from '@incus/api/server/apply.js';
 import type { Checkpoint, Kept } from '@incus/db/repositories/stacks/stacks.repository.js';
+import { findVolumeById, type StorageVolumeRecord } from '@incus/db/repositories/storage/storage-volumes.repository.js';
 import type { Store } from '@incus/db/store/store.js';
 import { clock } from '../../../core/clock.js';
 import { markPrefix } from '../../../projects/stacks/object-names.js';
@@ -42,8 +43,21 @@ export const objectsIn = (store: Store, { record: { project, name } }: HeldStack
   store.readNow((view) => objectsOfStacks(view, markPrefix(project, name), ['volume', 'instance']));
 
 /** Those that the stack still has, each on its present member. */
-export const present = (store: Store, held: HeldStack, kept: readonly Kept[]): StackObject[] =>
-  objectsIn(store, held).filter(({ kind, id }) => kept.some((one) => one.kind === kind && one.id === id));
+export function present(store: Store, held: HeldStack, kept: readonly Kept[]): StackObject[] {
+  const own = objectsIn(store, held).filter(({ kind, id }) => kept.some((one) => one.kind === kind && one.id === id));
+  const others = kept.filter(({ kind, id }) => kind === 'volume' && !own.some((one) => one.kind === kind && one.id === id));
+  const volumes = store.readNow((view) => others.flatMap(({ id }) => findVolumeById(view, id) ?? []));
+  return [...own, ...externalAmong(volumes, held.record.project)];
+}
+
+/** The volumes that belong to no stack, as objects of one in this project. */
+export const externalAmong = (volumes: readonly StorageVolumeRecord[], project: string): StackObject[] =>
+  volumes
+    .filter(({ config }) => config[APPLY_KEYS.set] === undefined)
+    .map((volume) => {
+      const stored = { kind: 'volume', name: volume.name, project: volume.project, pool: volume.pool, location: volume.location } as const;
+      return { ...stored, stored, project, id: volume.id, mark: '', set: '' };
+    });
 
 export async function deleteSnapshots(store: Store, run: Run, held: HeldStack, { snapshot, volumes, changed }: Checkpoint): Promise<void> {
   await forAll(present(store, held, [...volumes, ...changed]), (one) =>

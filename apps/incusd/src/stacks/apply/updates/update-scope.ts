@@ -21,9 +21,12 @@ import { objectsOfStacks, type StackObject } from '../../../projects/stacks/stac
 import type { Mount } from '../../../projects/stacks/workloads.js';
 import { sourceOf } from '../../../projects/stacks/host-mounts.js';
 import { servicesOf } from '../../../projects/stacks/stack-services.js';
+import { dataPlacesOf } from '../../../projects/stacks/data-places.js';
+import { externalAmong } from './checkpoint-objects.js';
 import { hostPathChoices, mountTitle, writableHostDisks, writableMounts } from './covered-mounts.js';
 import { chooseRollback, RESTORES_ALL, type RollbackChoice } from './rollback-choice.js';
 import { choiceNotes } from './rollback-notes.js';
+import { wayBackErrors } from './way-back.js';
 import { CHECKPOINT_KEY, isStoppedBy, savesAtStop } from './stopped-services.js';
 
 export interface UpdateScope extends RollbackChoice {
@@ -35,6 +38,7 @@ export interface UpdateScope extends RollbackChoice {
   readonly obstacle: string | undefined;
   /** For the plan. */
   readonly notes: readonly ApplyMessage[];
+  readonly errors: readonly ApplyMessage[];
 }
 
 const keptOf = (object: StackObject): Kept => ({ ...nameOf(object), id: object.id });
@@ -68,7 +72,19 @@ export function updateScope(
   const mounts = writableMounts(view, services);
   const isWritten = (one: StackObject): boolean =>
     mounts.some(({ volume }) => volume?.id === one.id) || objects.some((object) => willWrite(object, one));
-  const volumes = own.filter((one) => one.kind === 'volume' && isWritten(one) && !hasOtherUsers(view, one, services)).map(keptOf);
+  const included = dataPlacesOf(view, services).volumes.filter(
+    (place) => !place.isExcluded && !place.mounts.some((one) => one.isDependent),
+  );
+  const mounted = externalAmong(
+    included.map(({ volume }) => volume),
+    caller.project,
+  );
+  // Without these rights, an external volume must not cost the stack its whole rollback point.
+  const external = mounted.filter(
+    (one) => mayRequest(view, caller, 'PUT', one) && mayRequest(view, caller, 'POST', one, objectUrl(one, 'snapshots')),
+  );
+  const candidates = [...own.filter(({ kind }) => kind === 'volume'), ...external];
+  const volumes = candidates.filter((one) => isWritten(one) && !hasOtherUsers(view, one, services)).map(keptOf);
   const changed = own.filter((one) => updates.some((change) => isOf(change, one))).map(keptOf);
   const obstacle = obstacleTo(view, caller, [...volumes, ...changed]);
   const choices = hostPathChoices(view, services, objects);
@@ -83,11 +99,15 @@ export function updateScope(
     return messages.map((message) => ({ kind: 'instance', name: service.name, project: service.project, pool: '', location: '', message }));
   };
   const covered = { volumes, changed, hostPaths, obstacle };
+  const described = servicesOf(view, caller.project, set, findStack(view, caller.project, set)?.written ?? {});
+  const visible = described.filter(({ instance }) => services.some(({ id }) => id === instance.id));
+  const errorsWith = (cause: string | undefined): ApplyMessage[] =>
+    keepsFailure ? [] : wayBackErrors({ plan, objects, services: visible, mounts, hostPaths, obstacle: cause });
   if (obstacle !== undefined) {
     const message = `If the update fails, the data of the stack does not come back: ${obstacle}`;
-    return { ...covered, ...RESTORES_ALL, notes: [{ ...nameOf(first), message }] };
+    return { ...covered, ...RESTORES_ALL, notes: [{ ...nameOf(first), message }], errors: errorsWith(obstacle) };
   }
-  if (keepsFailure) return { ...covered, ...RESTORES_ALL, notes: services.flatMap((one) => notesOf(one)) };
+  if (keepsFailure) return { ...covered, ...RESTORES_ALL, notes: services.flatMap((one) => notesOf(one)), errors: [] };
   const dataOf = (name: string): KeptData => {
     const present = mounts.filter(({ instance }) => instance.name === name);
     const wanted = objects.filter((one) => one.kind === 'instance' && one.name === name);
@@ -98,15 +118,14 @@ export function updateScope(
       sources: disks.map(sourceOf).filter((source) => hostPaths.includes(source)),
     };
   };
-  const described = servicesOf(view, caller.project, set, findStack(view, caller.project, set)?.written ?? {});
-  const visible = described.filter(({ instance }) => services.some(({ id }) => id === instance.id));
   const finder = networkFinder(view, listNetworks(view, '', undefined));
   const networkOf = (nic: ConfigMap): NetworkKind | undefined =>
     finder(caller.project, nic) ?? objects.find(({ kind, name }) => kind === 'network' && name === nic['network']);
   const choice = chooseRollback({ plan, objects, services: visible, dataOf, networkOf });
   const ofChoice = choiceNotes({ project: caller.project, name: set }, nameOf(first), { ...covered, ...choice });
   const notes = services.flatMap((one) => notesOf(one, [...choice.waiting, ...choice.restarting]));
-  return { ...covered, ...choice, notes: [...notes, ...ofChoice] };
+  const unclosable = choice.gateObstacle && `clients could write during the update, because ${choice.gateObstacle}`;
+  return { ...covered, ...choice, notes: [...notes, ...ofChoice], errors: errorsWith(unclosable) };
 }
 
 const willWrite = ({ kind, devices }: ApplyObject, { pool, name }: Pick<Kept, 'pool' | 'name'>): boolean =>
@@ -126,7 +145,8 @@ export function hasOtherUsers(view: View, { stored }: StackObject, services: rea
 /** @returns Undefined for a mount that a rollback covers. */
 function gapOf(mount: Mount, volumes: readonly Kept[], choices: ReadonlyMap<string, string | undefined>): string | undefined {
   const { volume, disk } = mount;
-  if (volume !== undefined) return volumes.some(({ id }) => id === volume.id) ? undefined : `${mountTitle(mount)}, which others use or own`;
+  if (volume !== undefined)
+    return volumes.some(({ id }) => id === volume.id) ? undefined : `${mountTitle(mount)}, which is excluded, or which others use or own`;
   const reason = choices.has(sourceOf(disk)) ? choices.get(sourceOf(disk)) : 'it is in no pool';
   return reason && `${mountTitle(mount)}, because ${reason}`;
 }
