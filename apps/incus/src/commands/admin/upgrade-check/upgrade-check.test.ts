@@ -58,12 +58,21 @@ test('a private name is named unless its route says who may visit it', () => {
 
 test('a stack is named once, and a host path only if a rollback could rewind it', () => {
   const disk = { type: 'disk', source: '/srv/shop/data', path: '/data' };
-  const devices = { data: disk, films: { ...disk, 'source.backup': 'false' }, conf: { ...disk, readonly: 'true' } };
+  const devices = {
+    data: { ...disk, 'source.backup': 'true' },
+    films: { ...disk, 'source.backup': 'false' },
+    conf: { ...disk, readonly: 'true' },
+  };
   const instances = [service('db', {}, devices), service('web')];
   expect(objectsOf({ config: { 'apply.rewind_all': 'true' }, instances }).slice(1)).toEqual(['stack shop (project team)']);
   expect(objectsOf({ config: { 'instances.keep_host_paths': 'true' }, instances }).slice(1)).toEqual([
     'disk data of instance db (project team)',
   ]);
+});
+
+test('a writable host path of a service is named until it is included or excluded', () => {
+  const instances = [service('db', {}, { data: { type: 'disk', source: '/srv/shop/data', path: '/data' } })];
+  expect(objectsOf({ instances })).toContain('disk data of instance db (project team)');
 });
 
 test('an older server has the defaults of its release without their keys, and its members are named', () => {
