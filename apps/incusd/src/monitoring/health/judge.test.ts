@@ -161,6 +161,7 @@ const CASES: readonly (readonly [string, ClusterFacts, readonly string[]])[] = [
     backedUp({ jobs: ofRepository, repositories: [{ name: 'r', damage: 'why' }] }),
     ['critical backup', 'warning backup'],
   ],
+  ['an unfinished recovery', backedUp({ isRecovering: true }), ['critical backup']],
   ['the stored warning of a backup job', cluster(warning('backupFailed', ['instances', 'x'])), []],
   ['a stored warning of high severity', cluster(warning('uplinkDown', ['networks', 'n'])), ['warning warning b']],
   ['a mesh with a probe that only one side has lost', onMesh(probed({ 2: 'none', 3: 'full' }), probed({ 1: 'full' })), []],

@@ -19,12 +19,21 @@ const repositoryUrl = (name: string): string => link('default', COLLECTION, name
 const volumeUrl = ({ project, pool, name }: Volume): string => link(project, 'storage-pools', pool, 'volumes', 'custom', name);
 const volumeText = ({ project, pool, name }: Volume): string => `${named(name, project)} of pool ${quote(pool)}`;
 
+const UNFINISHED_RECOVERY: Finding = {
+  x_code: 'recovery-unfinished',
+  severity: 'critical',
+  message: 'The recovery from backups is not finished, so no scheduled backup runs',
+  advice: 'Run it again: it does what is left, and names what fails',
+  commands: [incus('backup recover data', [])],
+};
+
 export const backups: Check = (facts) => {
-  const { repositories, jobs } = facts.repositoryBackups;
+  const { repositories, jobs, isRecovering } = facts.repositoryBackups;
   const damaged = repositories.filter(({ damage }) => damage !== '');
   const isOfDamage = ({ type, repository }: ScheduledJob): boolean =>
     (type === 'verify' || type === 'prune') && damaged.some(({ name }) => name === repository);
   return [
+    ...(isRecovering ? [UNFINISHED_RECOVERY] : []),
     ...damaged.map(
       ({ name, damage }): Finding => ({
         x_code: 'repository-damaged',

@@ -38,6 +38,8 @@ export interface BackupFacts {
   readonly jobs: readonly ScheduledJob[];
   /** `damage` is empty for a repository in which no verification has found any. */
   readonly repositories: readonly { readonly name: string; readonly damage: string }[];
+  /** The recovery of lost servers is not finished, so no schedule runs. */
+  readonly isRecovering?: boolean;
 }
 
 /** A job without what depends on the time. */

@@ -9,6 +9,7 @@ import { KEPT_SLICE, SlicedRead } from '../../../core/sliced-read.js';
 import { instancesOfSet } from '../../../protection/backups/core/set-members.js';
 import { instanceSubject, subjectsOf, volumeSubject } from '../../../protection/backups/core/subjects.js';
 import { plansOfRepositories, plansOfSubjects } from '../../../protection/backups/jobs/job-plans.js';
+import { isRecovering } from '@incus/db/repositories/backups/backup-recovery.repository.js';
 import { type BackupFacts, isReported, jobAt, type KeptJob, keptJobsOf, repositoriesOf, type ScheduledJob } from './backup-facts.js';
 import { verdictAt } from './verdicts.js';
 
@@ -68,6 +69,7 @@ export class KeptBackupFacts {
         read.now((view) => judged(keptJobsOf(view, plansOfRepositories(view)))),
       ),
       repositories: read.now(repositoriesOf),
+      isRecovering: read.now(isRecovering),
     };
   }
 }
