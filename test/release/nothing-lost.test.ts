@@ -178,6 +178,29 @@ test('a recovery starts nothing on a host path that has other data', async () =>
   }
 });
 
+test('a recovery starts no service on an excluded path that is gone, and health says that backups are paused', async () => {
+  const folder = join(top, 'gone');
+  const recover = `backup recover all ${folder}/backups --password-file ${passwordFile}`;
+  const films = { type: 'bind', source: `${folder}/films`, target: '/films', 'x-incus': { backup: false } };
+  const lost = await TestDaemon.start({ name: 'nothing-lost', flags: ['--fake'] });
+  await deploy(lost, join(folder, 'backups'), []);
+  mkdirSync(films.source);
+  writeFileSync(join(folder, 'compose.yaml'), JSON.stringify({ services: { app: { image: APPLICATION_IMAGE, volumes: [films] } } }));
+  ok(lost, `stack up -f ${folder}/compose.yaml`);
+  ok(lost, 'protection enable gone');
+  await lost.dispose();
+  rmSync(films.source, { recursive: true });
+  const incus = new BackupCommands(await TestDaemon.start({ name: 'nothing-lost', flags: ['--fake'] }));
+  try {
+    expect(incus.refused(recover)).toContain('It has existed before');
+    expect((await incus.daemon.run(['cluster', 'health'])).stdout).toContain('no scheduled backup runs');
+    mkdirSync(films.source);
+    expect(incus.ok(recover)).toContain('The recovery is finished');
+  } finally {
+    await incus.daemon.dispose();
+  }
+});
+
 test('a disk that is not mounted gets no new repository, and no empty backup', async () => {
   const server = await TestDaemon.start({ name: 'nothing-lost', flags: ['--fake'] });
   const incus = new BackupCommands(server);

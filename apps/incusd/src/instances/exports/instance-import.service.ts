@@ -13,6 +13,7 @@ import { type ArrivedExport, type RestoredVolume, unpackVolume } from '../../sto
 import { PendingNames } from '../core/pending-names.js';
 import { NewInstanceWriter } from '../create/new-instance-writer.js';
 import { insertVolumeRows } from '../create/volume-rows.js';
+import { KnownPaths } from '../lifecycle/start/known-paths.js';
 import { type ImportOptions, type ImportPlan, ImportPlanner } from './import-planner.js';
 import { LAYOUTS } from './instance-export-kind.js';
 import { resourcesOf } from '../core/instance-resources.js';
@@ -29,6 +30,7 @@ export class InstanceImportService {
     @Inject(NewInstanceWriter) private readonly writer: NewInstanceWriter,
     @InstanceVolumes private readonly volumes: InstanceVolumes,
     @InstanceVolumeSnapshots private readonly snapshots: InstanceVolumeSnapshots,
+    @Inject(KnownPaths) private readonly paths: KnownPaths,
   ) {}
 
   /** Validates an uploaded backup. @returns The work that unpacks it */
@@ -79,6 +81,8 @@ export class InstanceImportService {
       makeVolume: (made) => unpack(this.restoredVolume(plan, made, signal)),
       insertVolumeRows: (tx) => insertVolumeRows(tx, plan, plan.volumeRows),
     });
+    // It has had data in its host paths, so a start must not create them empty.
+    if (plan.backup.config.container.lastUsedAt !== undefined) await this.paths.noteNamed(plan.instance.project.name, plan.instance.name);
     await this.writer.writePorts(plan);
   }
 

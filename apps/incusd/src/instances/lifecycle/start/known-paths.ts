@@ -5,7 +5,12 @@ import { APPLY_KEYS } from '@incus/api/server/apply.js';
 import { isHostDataDisk } from '@incus/api/server/stack.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { replaceFile } from '@incus/cluster/runtime/log/files.js';
-import { findInstanceById, type InstanceRecord, listInstancesOfMember } from '@incus/db/repositories/instances/instances.repository.js';
+import {
+  findInstance,
+  findInstanceById,
+  type InstanceRecord,
+  listInstancesOfMember,
+} from '@incus/db/repositories/instances/instances.repository.js';
 import { findStack, findStackById } from '@incus/db/repositories/stacks/stacks.repository.js';
 import type { Store, View } from '@incus/db/store/store.js';
 import { ifPresent, readSmallFile } from '@incus/drivers/host/files/if-present.js';
@@ -122,6 +127,11 @@ export class KnownPaths {
       .finally(() => this.noting.delete(noted));
     this.noting.add(noted);
     return noted;
+  }
+
+  async noteNamed(project: string, name: string): Promise<void> {
+    const instance = this.store.readNow((view) => findInstance(view, project, name));
+    if (instance !== undefined) await this.note(instance);
   }
 
   /** @returns Why a start would not find the data that a disk had, and the way out. Undefined: it would. */

@@ -132,6 +132,10 @@ export class BackupRestores {
     }
     for (const { part, place } of steps) if (part.series !== '') restored?.set(part.series, place);
     if (restored === undefined && backup.left_out?.length) work.warn(leftOutText(backup.left_out));
+    for (const path of backup.left_out ?? []) {
+      const other = found.contents.usable.findLast((one) => one.path === path && one.project === backup.project);
+      if (other !== undefined) work.warn(`Backup ${other.id.slice(0, 8)} of ${other.created_at} has the data in ${path}`);
+    }
     const fillOf = (device?: string): Fill => {
       const isVm = backup.type === 'virtual-machine';
       const step = arriving.find(({ part }) => part.device === device);
