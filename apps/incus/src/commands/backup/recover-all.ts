@@ -9,7 +9,7 @@ import { command } from '../../cli/command.js';
 import { printLine } from '../../output/stdio.js';
 import { pairsOf } from '../objects/create.js';
 import { locate } from '../objects/kind.js';
-import { checkChoice, CHOICE_HELP, chooseBackup } from './choice.js';
+import { checkChoice, CHOICE_HELP, chooseBackup, listBackups } from './choice.js';
 import { DATA_FLAGS, recoverData, SERVER_FLAGS, stageServer } from './recovery-phases.js';
 import { RECOVERY_URL } from './recovery-run.js';
 import { EXTENSION, refuseSecretKeys, REPOSITORIES_URL, REPOSITORY } from './repository-kind.js';
@@ -17,6 +17,7 @@ import { SECRET_FLAGS, SECRETS_HELP, secretsOfRepository } from './secrets.js';
 
 /** The repository has this name until the restored database gives it its former one. */
 const NAME = 'recovery';
+const SERVER = { type: 'server', name: '', pool: '' } as const;
 const RESTART_MS = 180_000;
 const LOOK_MS = 250;
 
@@ -48,7 +49,11 @@ ${CHOICE_HELP}`,
     if (!(await isRecovering(client))) {
       const name = await openRepository(client, url, config, () => secretsOfRepository(flags));
       const repository = await locate(REPOSITORY, cli, [name]);
-      const backup = await chooseBackup(repository, { type: 'server', name: '', pool: '' }, flags);
+      if ((await listBackups(repository, SERVER)).length === 0)
+        throw new Error(
+          `The repository has no backup of the server. It is now open as "${name}": run "incus admin init", see what it has with "incus backup list ${name} --all-projects", and restore that with "incus backup restore"`,
+        );
+      const backup = await chooseBackup(repository, SERVER, flags);
       await undoInit(client);
       await stageServer(cli, repository, backup, flags, { continues: true });
       if (!cli.quiet) printLine('Restarting the daemon');

@@ -112,7 +112,8 @@ function stacksOf(view: View, caller: Caller, instances: readonly InstanceRecord
 
 function jobNotes(view: View, { volumes }: DataPlaces): string[] {
   const local = volumes.filter(({ mounts, volume }) => mounts.length === 0 && sharedDriverOf(view, volume.pool) === undefined);
-  return local.map(({ name }) => `No service mounts volume ${name}, so it has no replica. After a failover, restore it from its backup`);
+  const way = 'If that member is lost, remove it, and restore the volume with --target on the member of the stack';
+  return local.map(({ name }) => `No service mounts volume ${name}, so it has no replica, and a failover leaves it on its member. ${way}`);
 }
 
 const timedOf = ({ 'backups.schedule': schedule = '' }: ConfigMap = {}): string => (isTimed(schedule) ? schedule : '');

@@ -78,7 +78,7 @@ function restoreRemedy(object: Protection, restore: RestoreProtection, isSilent:
     case 'drill-failed':
       return { x_code, x_actions: [runDrill(repository, object)] };
     case 'host-path-left-out':
-      return { x_code, x_actions: [atInstance('Set source.backup on its disks', 'config edit', object)] };
+      return { x_code, x_actions: [atInstance('Check that its host paths are mounted and have source.backup', 'config edit', object)] };
     case 'same-disk':
       return {
         x_code,

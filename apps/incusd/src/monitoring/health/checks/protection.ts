@@ -94,7 +94,7 @@ export const restores: Check = ({ protection: { objects, repositories, lacksServ
       x_code: 'no-server-backup',
       severity: 'warning',
       message: 'No repository has a backup of the server, which the recovery of lost servers begins with',
-      advice: 'Make one, and set server.schedule on the repository',
+      advice: 'Make one in a repository that only administrators can read, and set its server.schedule',
       commands: [backUpServer(name)],
     }),
   );

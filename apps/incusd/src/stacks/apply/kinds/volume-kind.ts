@@ -118,7 +118,10 @@ export class VolumeKind implements Kind {
     const key = { pool, project: effectiveProject(view, project, 'storage.volumes'), type: 'custom', name } as const;
     const members = location === '' || !this.thisMember.isClustered ? listServers(view) : [getNode(view, location)];
     const found = new Map(members.flatMap(({ id }) => findStorageVolume(view, { ...key, nodeId: id }) ?? []).map((one) => [one.id, one]));
-    if (found.size > 1) throw invalid('Several members have a volume of this name. Say which one with "location"');
+    if (found.size > 1) {
+      const holders = [...found.values()].map((one) => one.location).join(', ');
+      throw invalid(`Several members have a volume of this name: ${holders}. Keep only one, or say which one with "location"`);
+    }
     return [...found.values()][0];
   }
 }
