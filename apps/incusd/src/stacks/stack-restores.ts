@@ -26,8 +26,7 @@ import { exactUrl, markPrefix, objectUrl } from '../projects/stacks/object-names
 import { objectsOfStacks, type StackObject } from '../projects/stacks/stack-objects.js';
 import { requireFreeName } from '../instances/create/new-instance-planner.js';
 import type { Place } from '../protection/backups/restoring/set-volumes.js';
-import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import { missingVolumes } from '../protection/backups/core/repository-contents.js';
+import { withOtherMembers } from '@incus/api/storage/backup-runs.js';
 import { leftOutText } from '../protection/backups/core/host-data.js';
 import { describedNameOf } from '../projects/stacks/stack-marks.js';
 import { type CreatedPath, type PathRecorder, removeCreated } from '../protection/backups/restoring/host-restores.js';
@@ -91,7 +90,7 @@ export class StackRestores {
   private async restore(run: Run, held: RestoredStack, { found, pool }: RestoreRequest): Promise<void> {
     const { caller, operation, note } = run;
     const work = { progress: progressOf(operation), warn: note, signal: caller.signal };
-    const services = servicesOfBackup(withOtherMembers(found), note);
+    const services = servicesOfBackup({ ...found, backup: withOtherMembers(found.backup, found.reachable) }, note);
     const definition = await readDefinition(found, caller.signal);
     const prefix = markPrefix(caller.project, held.record.name);
     const mark = (await describedInstance(found, caller.signal)).config.container.config[APPLY_KEYS.set] ?? '';
@@ -163,22 +162,6 @@ export class StackRestores {
           note(`Instance ${instance} had the address ${former[field]}. To get it back, set ${field}.address of its NIC ${device}`);
     }
   }
-}
-
-/** Each member backs up its own services. Those that this set lacks get their backup that is nearest in time. */
-function withOtherMembers(found: FoundBackup): FoundBackup {
-  const { backup, reachable } = found;
-  const stack = stackOfBackup(found);
-  const distanceOf = ({ created_at: time }: RepositoryBackup): number => Math.abs(Date.parse(time) - Date.parse(backup.created_at));
-  const others = reachable
-    .filter((one) => one.stack?.name === stack.name && one.project === backup.project && one.writer === backup.writer)
-    .filter((one) => one.location !== backup.location && missingVolumes(one) === '')
-    .sort((a, b) => distanceOf(a) - distanceOf(b));
-  const services = stack.services.map((one) => ({
-    ...one,
-    backup: one.backup || (others.find(({ name }) => name === one.name)?.id ?? ''),
-  }));
-  return { ...found, backup: { ...backup, stack: { ...stack, services } } };
 }
 
 /** They are made with the rights of the caller. Those that the stack has kept itself are newer. */

@@ -36,6 +36,7 @@ export const RepositoryBackupRestorePostSchema = struct<RepositoryBackupRestoreP
   dry_run: flag,
   discard: flag,
   rewind_policy: flag,
+  by_member: flag,
   keep_paths: flag,
 });
 export const BackupRepositoryVerifyPostSchema = struct<BackupRepositoryVerifyPost>({ restore: flag, name: text, repair: flag });

@@ -156,6 +156,8 @@ export interface RepositoryBackupRestorePost {
   restart?: boolean;
   /** With `in_place`: also restores the other services of its stack. This field and those below need the extension `x_stack_backups`. */
   stack?: boolean;
+  /** With `stack`: the client also restores the sets that other members have made in the same run. Otherwise such a stack is refused. */
+  by_member?: boolean;
   /** With `in_place`: changes nothing. The operation ends with the lines of the `plan`. */
   dry_run?: boolean;
   /** With `in_place`: does not keep the present data. Otherwise the operation ends with a sentence that says where it is `kept`. */

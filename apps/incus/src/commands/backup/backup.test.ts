@@ -28,6 +28,7 @@ let extensions: string[];
 let outcome: { err: string; metadata: object };
 let writes: [request: string, body: unknown][];
 let output: string;
+let instances: RepositoryBackup[];
 const environment = { ...process.env };
 
 async function serve(request: IncomingMessage, response: ServerResponse): Promise<unknown> {
@@ -45,8 +46,16 @@ async function serve(request: IncomingMessage, response: ServerResponse): Promis
   if (pathname === REPOSITORY) return send({ name: 'offsite', url: '/mnt', description: '', config: {}, secret_names: ['password'] });
   if (pathname === '/1.0/x-backup-jobs')
     return send([{ ...VOLUME, repository: 'offsite', status: 'failed', succeeded_at: '', next_at: '', error: 'No space' }]);
+  if (pathname === '/1.0/x-stacks/shop')
+    return send({
+      services: [
+        { name: 'web', instance: 'web', status: 'Running' },
+        { name: 'db', instance: 'db', status: 'Stopped' },
+      ],
+    });
+  if (pathname === '/1.0/instances/web') return send({ ephemeral: false });
   if (pathname.endsWith('/backups')) {
-    const ofType = query.get('type') === 'instance' ? [FIRST, LATEST] : [FIRST, LATEST, VOLUME];
+    const ofType = query.get('type') === 'instance' ? instances : [FIRST, LATEST, VOLUME];
     return send(ofType.filter(({ name }) => name === (query.get('name') ?? name)));
   }
   if (query.get('path') === '/broken') return response.write('half', () => response.destroy());
@@ -73,6 +82,7 @@ beforeEach(() => {
   extensions = ['x_backup_repositories'];
   outcome = { err: '', metadata: {} };
   writes = [];
+  instances = [FIRST, LATEST];
 });
 
 afterAll(() => {
@@ -164,6 +174,22 @@ test('restore takes the latest backup, the one that list shows at a time, or an 
     [expect.stringMatching(/backups\/f{64}\/restore\?(project=shop&target=m2|target=m2&project=shop)$/), { name: 'again', pool: 'fast' }],
     [`POST ${REPOSITORY}/backups/${VOLUME.id}/restore`, { name: 'again', pool: '' }],
   ]);
+});
+
+test('a stack on two members is checked on both, stopped, restored on both, and started', async () => {
+  extensions.push('x_backup_sets', 'x_stack_backups', 'x_backup_restore_restart');
+  instances = ['web', 'db'].map((name, index) => {
+    const services = ['web', 'db'].map((one) => ({ name: one, backup: one === name ? String(index).repeat(64) : '' }));
+    const fields = { name, series: name, set: name, location: `m${index}`, stack: { name: 'shop', series: name, services } };
+    return backupOf(String(index), `2026-12-01T13:00:0${index}Z`, fields);
+  });
+  const printed = await backup('restore offsite --stack shop --in-place --restart');
+  expect(printed).toMatch(/restored as stack "shop"\nService web is from backup 00000000 of /);
+  const restores = (isDry: boolean): unknown[] =>
+    [instances[1]!, instances[0]!].map(({ id }) => [`POST ${REPOSITORY}/backups/${id}/restore`, { dry_run: isDry, by_member: true }]);
+  const power = (action: string): unknown => ['POST /1.0/x-stacks/shop', { action, services: ['web'] }];
+  expect(writes).toMatchObject([...restores(true), power('stop'), ...restores(false), power('start')]);
+  expect(await backup('list offsite web -f csv -c N')).toBe('stack shop\n');
 });
 
 test('restore sends changed keys and devices only to a server that applies them', async () => {

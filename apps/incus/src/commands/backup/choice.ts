@@ -1,5 +1,6 @@
 import { isFromFuture } from '@incus/base/clock.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { BackupRuns } from '@incus/api/storage/backup-runs.js';
 import type { FlagValues } from '../../cli/flags.js';
 import { textFlag } from '../../cli/flags.js';
 import { endOfTime } from '../../input/local-time.js';
@@ -45,6 +46,17 @@ export async function listBackups({ client, url }: Located, subject?: Subject, a
   return (await client.get<RepositoryBackup[]>(`${url}/backups`, { query })).value;
 }
 
+/** The backups of all instances, if one of these lacks a service. A different member may have stored that. */
+export async function backupsAround(
+  { client, url }: Located,
+  backups: readonly RepositoryBackup[],
+  allProjects = false,
+): Promise<RepositoryBackup[]> {
+  if (!backups.some(({ stack }) => stack?.services.some(({ backup }) => backup === ''))) return [];
+  const query = { type: 'instance', 'all-projects': allProjects ? 'true' : undefined };
+  return (await client.get<RepositoryBackup[]>(`${url}/backups`, { query })).value;
+}
+
 /** @throws Error that lists the backups that exist, if none is the wanted one */
 export async function chooseBackup(repository: Located, subject: Subject, { at, id }: Choice): Promise<RepositoryBackup> {
   const backups = await listBackups(repository, subject);
@@ -70,8 +82,12 @@ export async function chooseBackup(repository: Located, subject: Subject, { at, 
       `Several servers or clusters back up ${subjectText(subject)} to this repository. Choose a backup with --id from "incus backup list"`,
     );
   const endMs = at === '' ? Infinity : endOfTime(at);
-  const early = own.filter((backup) => Date.parse(backup.created_at) <= endMs);
-  const found = early.findLast(isComplete) ?? early.at(-1);
+  const isEarly = (backup: RepositoryBackup): boolean => Date.parse(backup.created_at) <= endMs;
+  const early = own.filter(isEarly);
+  const runs = new BackupRuns(subject.type === 'stack' ? own : await backupsAround(repository, early));
+  const fits = (one: RepositoryBackup): boolean =>
+    isComplete(runs.whole(one)) && (subject.type !== 'stack' || runs.others(one).every(isEarly));
+  const found = early.findLast(fits) ?? early.at(-1);
   if (found === undefined)
     throw new Error(`${none} at or before ${quoted(at)}. ${listed('oldest', backups, backups.slice(0, LISTED_MAX))}`);
   if (at === '' && own.length > 1 && isFromFuture(Date.parse(found.created_at), Date.now()))

@@ -1,4 +1,5 @@
 import type { RepositoryBackup, RepositoryBackupsPost } from '@incus/api/storage/backup-repository.js';
+import { BackupRuns, placesOfBackup } from '@incus/api/storage/backup-runs.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, textFlag } from '../../cli/flags.js';
 import { runOperation } from '../../cli/wait.js';
@@ -9,6 +10,7 @@ import { visibleLine } from '../../output/visible-text.js';
 import { locate } from '../objects/kind.js';
 import { BUCKETS_EXTENSION, REPOSITORY } from './repository-kind.js';
 import { shortId, subjectOf, subjectText, volumeFlag, bucketFlag, isInPool } from './subject.js';
+import { backupsAround } from './choice.js';
 import { serviceOfStack, stackFlag } from './stacks.js';
 
 export const create = command({
@@ -35,7 +37,8 @@ incus backup create offsite --server`,
     if (subject === undefined) throw new Error('Name an instance after the repository, or use --stack, --volume, --bucket or --server');
     if (flags.target !== '' && !isInPool(subject.type)) throw new Error('--target can only be used with --volume or --bucket');
     if (flags['with-images'] && subject.type !== 'stack') throw new Error('--with-images can only be used with --stack');
-    const { client, url } = await locate(REPOSITORY, cli, args, flags.target);
+    const repository = await locate(REPOSITORY, cli, args, flags.target);
+    const { client, url } = repository;
     if (subject.type === 'bucket') await client.requireExtension(BUCKETS_EXTENSION);
     const named = subject.type === 'stack' ? { ...subject, type: 'instance', name: await serviceOfStack(client, subject.name) } : subject;
     const body: RepositoryBackupsPost = { ...named, full: flags.full, ...(flags['with-images'] && { images: true }) };
@@ -45,7 +48,13 @@ incus backup create offsite --server`,
     // The sizes are those of one root disk.
     const sizes = subject.type === 'stack' ? '' : `: ${binarySize(backup.size)}, ${binarySize(backup.added)} added`;
     printLine(`Backup ${shortId(backup)} of ${subjectText(subject)} created${sizes}`);
-    const parts = (backup.volumes ?? []).map(({ path, pool, name }) => path ?? `${pool}/${name}`);
+    const parts = placesOfBackup(backup);
     if (parts.length > 0) printLine(`It holds ${visibleLine(parts.join(', '))}`);
+    for (const other of new BackupRuns(await backupsAround(repository, [backup])).others(backup)) {
+      const services = (other.stack?.services ?? []).flatMap((one) => (one.backup === '' ? [] : one.name));
+      printLine(
+        visibleLine(`Backup ${shortId(other)} of member ${other.location} holds ${[...services, ...placesOfBackup(other)].join(', ')}`),
+      );
+    }
   },
 });

@@ -1,4 +1,5 @@
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { BackupRuns } from '@incus/api/storage/backup-runs.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag } from '../../cli/flags.js';
 import type { Column } from '../../output/columns.js';
@@ -7,7 +8,7 @@ import { localDate } from '../../output/dates.js';
 import { checkListFormat, printListing } from '../../output/render.js';
 import { binarySize } from '../../output/sizes.js';
 import { locate } from '../objects/kind.js';
-import { isComplete, listBackups } from './choice.js';
+import { backupsAround, isComplete, listBackups } from './choice.js';
 import { REPOSITORY } from './repository-kind.js';
 import { nameText, shortId, subjectOf, volumeFlag, bucketFlag } from './subject.js';
 
@@ -83,8 +84,11 @@ Columns (-c):
     const subject = subjectOf(args[1], flags);
     const layout = `${allProjects ? 'e' : ''}${DEFAULT_COLUMNS}${flags.format.startsWith('table') ? 'N' : ''}`;
     const columns = parseColumns(COLUMNS, given.has('columns') ? flags.columns : layout);
-    const backups = await listBackups(await locate(REPOSITORY, cli, args), subject, allProjects);
+    const repository = await locate(REPOSITORY, cli, args);
+    const backups = await listBackups(repository, subject, allProjects);
+    const runs = new BackupRuns(subject === undefined ? backups : await backupsAround(repository, backups, allProjects));
+    const shown = backups.map((backup) => runs.whole(backup));
     const header = columns.map((column) => column.name);
-    printListing(flags.format, { header, rows: rowsOf(columns, backups), raw: backups, type: '[]RepositoryBackup' });
+    printListing(flags.format, { header, rows: rowsOf(columns, shown), raw: backups, type: '[]RepositoryBackup' });
   },
 });

@@ -1,4 +1,5 @@
 import type { RepositoryBackupRestorePost } from '@incus/api/storage/backup-repository.js';
+import { BackupRuns, withOtherMembers } from '@incus/api/storage/backup-runs.js';
 import { path } from '@incus/client/incus-client.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, listFlag, textFlag } from '../../cli/flags.js';
@@ -6,14 +7,15 @@ import { runOperation } from '../../cli/wait.js';
 import { localDate } from '../../output/dates.js';
 import { Progress } from '../../output/progress.js';
 import { printLine } from '../../output/stdio.js';
+import { visibleLine } from '../../output/visible-text.js';
 import { locate } from '../objects/kind.js';
-import { checkChoice, CHOICE_FLAGS, CHOICE_HELP, chooseBackup } from './choice.js';
+import { backupsAround, checkChoice, CHOICE_FLAGS, CHOICE_HELP, chooseBackup } from './choice.js';
 import { REPOSITORY, SETS_EXTENSION } from './repository-kind.js';
 import { shortId, subjectOf, subjectText, volumeFlag, bucketFlag } from './subject.js';
 import { parseDeviceOverrides, parseKeyValues } from '../../input/key-values.js';
 import type { ConfigMap } from '@incus/api/values/config-map.js';
 import { partialText, STACK_BACKUPS_EXTENSION, stackFlag } from './stacks.js';
-import { restoreStack } from './restore-stack.js';
+import { restoreByMember, restoreStack } from './restore-stack.js';
 import { rewindFields, rewindPolicy } from '../transfer/rewind-policy.js';
 
 export const restore = command({
@@ -102,9 +104,15 @@ incus backup restore offsite --bucket default/photos
       body.devices = Object.fromEntries(parseDeviceOverrides(flags.device ?? []));
     }
     const url = repository.url + path`/backups/${backup.id}/restore`;
+    const around = await backupsAround(repository, [backup]);
+    const runs = new BackupRuns(around);
+    const others = isStack ? runs.others(backup) : [];
     if (isStack && !flags['in-place']) {
       const post = { repository: repository.names[0]!, backup: backup.id, pool: flags.storage };
       await restoreStack(client, post, { name: subject.name, starts: flags.start, quiet: cli.quiet });
+    } else if (others.length > 0) {
+      await restoreByMember(client, repository.url, [backup, ...others], body, { name: subject.name, quiet: cli.quiet });
+      if (flags['dry-run']) return;
     } else {
       const done = await runOperation(client, Progress.timed(cli.quiet || flags['dry-run'], 'Restoring'), { method: 'POST', url, body });
       const { plan, kept } = (done.metadata ?? {}) as { plan?: string[]; kept?: string };
@@ -116,6 +124,11 @@ incus backup restore offsite --bucket default/photos
       name: name || subject.name,
       pool: body.pool || (body.in_place ? subject.pool : backup.pool),
     });
-    if (!cli.quiet) printLine(`Backup ${shortId(backup)} of ${localDate(backup.created_at)} restored as ${restored}${partialText(backup)}`);
+    if (cli.quiet) return;
+    const whole = isStack && !flags['in-place'] ? withOtherMembers(backup, around) : runs.whole(backup);
+    printLine(`Backup ${shortId(backup)} of ${localDate(backup.created_at)} restored as ${restored}${partialText(whole)}`);
+    const held = new Set(whole.stack?.services.map((service) => service.backup));
+    for (const one of around.filter(({ id, set }) => isStack && held.has(id) && set !== backup.set))
+      printLine(visibleLine(`Service ${one.name} is from backup ${shortId(one)} of ${localDate(one.created_at)}`));
   },
 });

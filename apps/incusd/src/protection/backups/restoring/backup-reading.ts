@@ -1,6 +1,7 @@
 /** The description and the content of a backup. Nothing in a repository is trusted. */
 import { Fault, faultFrom, invalid, notFound } from '@incus/base/fault.js';
 import type { BackupStack, BackupVolume, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { BackupRuns } from '@incus/api/storage/backup-runs.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { ReadIndex } from '@incus/drivers/documents/backup-index.js';
 import { readDocument } from '@incus/drivers/documents/read-document.js';
@@ -92,6 +93,9 @@ export function stackOfBackup({ backup }: FoundBackup): BackupStack {
     throw invalid(`The backup holds no whole stack. Restore ${quote(backup.name)} by itself, and apply the file`);
   return backup.stack;
 }
+
+/** The data that neither the backup nor the sets of other members in its run hold. */
+export const leftOutOfRun = ({ backup, reachable }: FoundBackup): string[] => new BackupRuns(reachable).whole(backup).left_out ?? [];
 
 /** The backups of the services of a set, in the order in which they start. @throws Fault `invalid`, `forbidden` */
 export const servicesOfBackup = (found: FoundBackup, warn: (text: string) => void): FoundBackup[] =>

@@ -23,7 +23,7 @@ import { OperationsService } from '../../../core/operations/operations.service.j
 import { VolumeImportService } from '../../../storage/volume-exports/volume-import.service.js';
 import { StoreOf } from '../../../core/store.port.js';
 import type { FoundBackup } from '../core/backup-catalog.js';
-import { describedInstance, describedVolume, fillFrom, partOf, type RestoreWork, restoring } from './backup-reading.js';
+import { describedInstance, describedVolume, fillFrom, leftOutOfRun, partOf, type RestoreWork, restoring } from './backup-reading.js';
 import { type ContinuedSeries, continuedBy, keptPolicy } from './continued-series.js';
 import { isArriving, type Place, planVolumes, type VolumeStep, withVolumes } from './set-volumes.js';
 import { profilesOf, withoutSchedules } from './trial-instance.js';
@@ -131,8 +131,9 @@ export class BackupRestores {
       if (isRecovery) this.recoveredPaths.add(path.part.backup);
     }
     for (const { part, place } of steps) if (part.series !== '') restored?.set(part.series, place);
-    if (restored === undefined && backup.left_out?.length) work.warn(leftOutText(backup.left_out));
-    for (const path of backup.left_out ?? []) {
+    const leftOut = leftOutOfRun(found);
+    if (restored === undefined && leftOut.length > 0) work.warn(leftOutText(leftOut));
+    for (const path of leftOut) {
       const other = found.contents.usable.findLast((one) => one.path === path && one.project === backup.project);
       if (other !== undefined) work.warn(`Backup ${other.id.slice(0, 8)} of ${other.created_at} has the data in ${path}`);
     }

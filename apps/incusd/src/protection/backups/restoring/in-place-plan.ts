@@ -1,6 +1,7 @@
 /** Works out what a restore in place replaces. It changes nothing. */
 import type { InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import type { RepositoryBackupRestorePost } from '@incus/api/storage/backup-repository.js';
+import { BackupRuns } from '@incus/api/storage/backup-runs.js';
 import { Store } from '@incus/db/store/store.js';
 import { invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
@@ -85,7 +86,9 @@ async function planServices(
   { found, post, work }: InPlaceOrder,
 ): Promise<InPlacePlan['instances']> {
   const planned = [];
-  for (const source of servicesOfBackup(found, work.warn).filter(({ backup }) => backup.id !== found.backup.id || !backup.owner)) {
+  const whole = { ...found, backup: new BackupRuns(found.reachable).whole(found.backup) };
+  const ofSet = servicesOfBackup(whole, work.warn).filter(({ backup }) => backup.set === found.backup.set);
+  for (const source of ofSet.filter(({ backup }) => backup.id !== found.backup.id || !backup.owner)) {
     const { owner, name, type } = source.backup;
     const instance = services.find((one) => (owner ? one.name === owner.name && one.project === owner.project : one.name === name));
     if (instance === undefined) {

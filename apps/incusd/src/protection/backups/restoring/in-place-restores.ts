@@ -12,7 +12,7 @@ import type { FoundBackup } from '../core/backup-catalog.js';
 import { objectOf } from '../core/backup-rights.js';
 import { instanceSubject, resourcesOf, type Subject } from '../core/subjects.js';
 import { leftOutText } from '../core/host-data.js';
-import { restoring } from './backup-reading.js';
+import { leftOutOfRun, restoring } from './backup-reading.js';
 import { checkRestore } from './backup-restores.js';
 import { RestoreWorkflow } from './restore-workflow.js';
 import { InPlaceWriter } from './in-place-writer.js';
@@ -21,6 +21,8 @@ import { keptName, whyNotKept } from './kept-data.js';
 import { readDefinition } from '../core/stack-definition.js';
 import { ImageRestores } from './image-restores.js';
 import { presentService, presentSubject } from './present-subject.js';
+import { requireWholeRun } from './whole-run.js';
+import { stackOf } from '../../../projects/stacks/workloads.js';
 
 /** Gives an instance or a custom volume the content of one of its backups. */
 @Injectable()
@@ -43,6 +45,7 @@ export class InPlaceRestores {
     return this.store.readNow((view) => {
       const subject = (post.stack ? presentService : presentSubject)(view, caller.project, found);
       demand(caller, 'can_edit', objectOf(subject));
+      if (post.stack && subject.kind === 'instance') requireWholeRun(stackOf(view, subject.instance), subject.instance, found, post);
       if (post.restart && subject.kind !== 'instance') throw invalid('Only an instance can be restarted. Stop those that use the volume');
       if (post.restart) demand(caller, 'can_update_state', objectOf(subject));
       return subject;
@@ -77,7 +80,8 @@ export class InPlaceRestores {
     const obstacle = suffix && this.store.readNow((view) => whyNotKept(view, caller, plan));
     const snapshot = obstacle ? undefined : suffix;
     if (obstacle) work.warn(`No snapshot keeps the present data: ${obstacle}`);
-    if (found.backup.left_out?.length) work.warn(leftOutText(found.backup.left_out));
+    const leftOut = leftOutOfRun(found);
+    if (leftOut.length > 0) work.warn(leftOutText(leftOut));
     const swaps = plan.paths.map(({ swap }) => swap);
     const kept = [...(snapshot ? [`the snapshots ${snapshot}`] : []), ...(suffix ? swaps.map(({ path }) => `${path}.${suffix}`) : [])].join(
       ', ',

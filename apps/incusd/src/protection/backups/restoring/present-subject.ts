@@ -22,5 +22,5 @@ export function presentService(view: View, project: string, found: FoundBackup):
   const services = found.backup.owner ? undefined : presentServicesOf(view, project, found.backup);
   if (services === undefined) return presentSubject(view, project, found);
   if (services[0] === undefined) throw invalid('The stack is down. Run "incus stack up" first');
-  return instanceSubject(services[0]);
+  return instanceSubject(services.find(({ location }) => location === found.backup.location) ?? services[0]);
 }

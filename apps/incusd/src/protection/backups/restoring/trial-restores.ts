@@ -1,6 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { notFound, publicMessageOf } from '@incus/base/fault.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { BackupRuns } from '@incus/api/storage/backup-runs.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { findInstance, getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -44,8 +45,9 @@ export class TrialRestores {
   async latestIn(caller: Caller, { repository }: WorkOrder): Promise<FoundBackup[]> {
     const opened = await this.catalog.open(caller, repository.name);
     opened.contents.snapshots.forEach(requireLayout);
+    const runs = new BackupRuns(opened.reachable);
     const rank = (backup: RepositoryBackup): number =>
-      4 * Number(!backup.foreign) + 2 * Number(Boolean(backup.owner)) + Number(isComplete(backup));
+      4 * Number(!backup.foreign) + 2 * Number(Boolean(backup.owner)) + Number(isComplete(runs.whole(backup)));
     const latest = new Map<string, RepositoryBackup>();
     for (const backup of opened.reachable) {
       const { project, name } = backup.owner ?? backup;

@@ -21,6 +21,16 @@ test('a protected set stays, and an incomplete one does not replace the last com
   expect(expired(backups, ['data1', 'web1', 'web2'], ['data'])).toEqual([]);
 });
 
+test('the last complete run of a stack on two members stays', () => {
+  const part = (id: string, data: string): RepositoryBackup => {
+    const series = id.slice(0, -1);
+    const services = ['web', 'db'].map((name) => ({ name, backup: name === series ? id : '' }));
+    return set(id, data, { set: id, location: series, created_at: `2027-01-0${id.at(-1)}`, stack: { name: 'shop', series, services } });
+  };
+  const backups = [part('web1', 'a'), part('db1', 'b'), part('web2', 'c'), part('db2', 'd'), part('web3', 'e'), part('db3', '')];
+  expect(expired(backups, ['web1', 'db1', 'web2', 'db2'])).toEqual(['web1', 'db1']);
+});
+
 test('the last backup of a place stays while the latest one lacks it', () => {
   const backups = [one('data1'), set('web1', 'data1'), one('data2'), set('web2', 'data2'), one('web3', { left_out: ['p/data'] })];
   expect(expired(backups, ['web1', 'web2'], ['data'])).toEqual(['data1', 'web1']);

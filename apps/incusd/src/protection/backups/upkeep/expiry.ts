@@ -1,4 +1,5 @@
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { BackupRuns } from '@incus/api/storage/backup-runs.js';
 import { isComplete, partsOfSet } from '../core/repository-contents.js';
 
 /**
@@ -16,7 +17,8 @@ export function expiredAmong(
   unkept: ReadonlySet<string>,
   unruled: ReadonlySet<string>,
 ): RepositoryBackup[] {
-  const lastComplete = new Map(backups.filter((one) => !one.foreign && isComplete(one)).map(({ series, id }) => [series, id]));
+  const runs = new BackupRuns(backups);
+  const lastComplete = new Map(backups.filter((one) => !one.foreign && isComplete(runs.whole(one))).map(({ series, id }) => [series, id]));
   const lastHolders = lastHoldersOfLacks(backups.filter(({ foreign }) => !foreign));
   const isExpired = (one: RepositoryBackup): boolean =>
     unkept.has(one.id) && !one.protected && lastComplete.get(one.series) !== one.id && !lastHolders.has(one);
