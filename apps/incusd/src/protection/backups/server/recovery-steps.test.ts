@@ -41,6 +41,17 @@ test('the newer of the two backups decides settings, pool and member', () => {
   ]);
 });
 
+test('a stack that was spread over members after its first backup comes back from its latest run', () => {
+  const ofStack = (name: string, on: number, location: string, held: readonly string[]): FoundBackup => {
+    const services = ['app', 'db'].map((one) => ({ name: one, backup: held.includes(one) ? `${one}@${on}` : '' }));
+    const { series } = backup(held[0] ?? '', on);
+    return backup(name, on, { location, set: `${location}@${on}`, stack: { name: 'shop', series, services } });
+  };
+  const together = ['app', 'db'].map((name) => ofStack(name, 3, 'one', ['app', 'db']));
+  const { steps } = plan([lost('app'), lost('db')], [...together, ofStack('app', 5, 'one', ['app']), ofStack('db', 5, 'two', ['db'])]);
+  expect(steps.map((step) => step.backup?.id)).toEqual(['app@5', 'db@5']);
+});
+
 test('a backup from the future is used only if there is no other, and is named', () => {
   const { steps, notices } = plan([lost('a'), lost('b')], [backup('a', 5), backup('a', 700), backup('b', 700)]);
   expect(steps.map((step) => step.backup?.id)).toEqual(['a@5', 'b@700']);

@@ -3,6 +3,7 @@ import { groupedBy } from '@incus/base/grouped-by.js';
 import { isFromFuture } from '@incus/base/clock.js';
 import type { RecoveryStep } from '@incus/api/storage/backup-recovery.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
+import { BackupRuns } from '@incus/api/storage/backup-runs.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Item, LostObject, Recovery } from '@incus/db/repositories/backups/backup-recovery.repository.js';
 import { isComplete } from '../core/repository-contents.js';
@@ -97,12 +98,13 @@ function fromFuture({ recovery, backups }: RecoveryFacts): FoundBackup[] {
 const taken = ({ backup }: Wanted): string =>
   `Its name is taken. Rename the one that has it, or restore the backup ${backup?.id.slice(0, 8) ?? ''} under a new name and use --give-up`;
 
-/** The latest complete set. Without one, the data of the root disk is better than none. */
-const latestOf = (backups: readonly FoundBackup[]): FoundBackup | undefined => backups.findLast(isComplete) ?? backups.at(-1);
-
 function match({ recovery, objects, backups: all }: RecoveryFacts): { wanted: Wanted[]; unknown: Wanted[]; deleted: string[] } {
   const { until } = recovery;
   const backups = all.filter(({ created_at: time }) => until === undefined || !isBefore(until, time));
+  const runs = new BackupRuns(backups);
+  // Without a complete one, the data of the root disk is better than none.
+  const latestOf = (own: readonly FoundBackup[]): FoundBackup | undefined =>
+    own.findLast((one) => isComplete(runs.whole(one))) ?? own.at(-1);
   const isNewer = (backup: FoundBackup): boolean => isBefore(recovery.backedUpAt, backup.created_at);
   const bySeries = groupedBy(backups, ({ series }) => series);
   const claims = claimsOf(objects, all);
