@@ -136,6 +136,9 @@ export const findStackById = (view: View, id: number): StackRecord | undefined =
 export const stacksWithOpenUpdate = (view: View): StackRecord[] =>
   select(view, `instr(s.checkpoints, '"open":') > 0`).filter(({ checkpoints }) => checkpoints.open !== undefined);
 
+/** Whether an update or a rollback may have changed the stack, and has not ended. It may run, be interrupted, or be in a recovery. */
+export const isBetweenVersions = ({ checkpoints }: StackRecord): boolean => checkpoints.open?.phase === 'taken';
+
 /** The stacks whose rollback has begun to replace host paths of this member, and has not finished that. */
 export const stacksRestoringOn = (view: View, nodeId: number): StackRecord[] =>
   select(view, `instr(s.checkpoints, '"restoring":') > 0`).filter(

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { Fault } from '@incus/base/fault.js';
+import { conflict, Fault } from '@incus/base/fault.js';
 import type { BackupService, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
 import {
   changeIncomplete,
@@ -32,8 +32,12 @@ import { type Lack, lackText } from './lacks.js';
 import { BucketBackups } from './bucket-backups.js';
 import { HostMembers } from './host-members.js';
 import { ImageBackups } from './image-backups.js';
-import { findInstanceById } from '@incus/db/repositories/instances/instances.repository.js';
+import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { keepSeriesInStack } from '@incus/db/repositories/stacks/stack-series.repository.js';
+import { findStack, isBetweenVersions } from '@incus/db/repositories/stacks/stacks.repository.js';
+import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
+import { quote } from '@incus/api/values/go-text.js';
+import { stackNameOf } from '../../../projects/stacks/stack-services.js';
 
 const DISCARD_MS = 20_000;
 
@@ -113,6 +117,7 @@ export class BackupMaker {
   }
 
   private async saveSet(subject: Subject, order: BackupOrder): Promise<Made[]> {
+    if (subject.kind === 'instance') this.requireOneVersion(subject.instance);
     const plan = this.store.readNow((view) => planSet(view, findSubject(view, subject) ?? subject, order));
     const withSeries = async (planned: readonly Omit<Member, 'series'>[]): Promise<Member[]> => {
       const members: Member[] = [];
@@ -135,6 +140,19 @@ export class BackupMaker {
       omission: one.omission ?? '',
       ...(one === main && { lackingImages: lacking, lacks: [...plan.lacks, ...onHost.lacks] }),
     }));
+  }
+
+  /** The data of a failed version must not become the newest backup, which a restore takes by default. */
+  private requireOneVersion(instance: InstanceRecord): void {
+    const stack = this.store.readNow((view) => {
+      const set = stackNameOf(view, instance);
+      return set === undefined ? undefined : findStack(view, instance.project, set);
+    });
+    if (stack === undefined || !isBetweenVersions(stack)) return;
+    const name = stack.name.slice(STACK_SET_PREFIX.length);
+    throw conflict(
+      `No backup was made, because an update or a rollback of stack ${quote(name)} has not ended. If it stays INTERRUPTED, run "incus stack rollback ${name}"`,
+    );
   }
 
   /** The claim of the last one records how its job has ended. @returns That one. */
