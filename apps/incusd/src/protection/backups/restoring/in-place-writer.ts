@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import { Store } from '@incus/db/store/store.js';
 import { Undo } from '@incus/base/undo.js';
 import { ApplySteps } from '@incus/client/apply-steps.js';
-import { faultFrom } from '@incus/base/fault.js';
+import { faultFrom, invalid } from '@incus/base/fault.js';
 import { quote } from '@incus/api/values/go-text.js';
 import { findInstanceById, type InstanceRecord } from '@incus/db/repositories/instances/instances.repository.js';
 import { findStack, updateStack } from '@incus/db/repositories/stacks/stacks.repository.js';
@@ -25,6 +25,10 @@ import { keepData, keptObjects } from './kept-data.js';
 import { pruneKeptPaths, pruneKeptSnapshots } from './kept-pruning.js';
 import { reportPolicy } from '../../../instances/core/policy-rewinds.js';
 import { restoreStackKeys } from './stack-keys.js';
+import { isBetweenRestarts } from '@incus/api/instances/restart-policy.js';
+import { STACK_SET_PREFIX } from '@incus/api/server/stack.js';
+import { attachmentsOf } from '@incus/db/repositories/storage/volume-attachments.js';
+import { InstanceRuntime } from '../../../instances/core/instance-runtime.js';
 
 /** Carries out the plan of a restore in place. */
 @Injectable()
@@ -35,10 +39,12 @@ export class InPlaceWriter {
     @Inject(BackupRestores) private readonly restores: BackupRestores,
     @Inject(InstanceReplacement) private readonly instances: InstanceReplacement,
     @Inject(VolumeReplacements) private readonly volumes: VolumeReplacements,
+    @Inject(InstanceRuntime) private readonly runtime: InstanceRuntime,
   ) {}
 
   /** @throws Fault as the restore would, as far as that is known before anything stops */
   async check(plan: InPlacePlan, { caller, post }: InPlaceOrder): Promise<void> {
+    this.requireNoneWaiting(plan, post.restart === true);
     if (!post.restart) this.requireStopped(plan);
     for (const replacement of plan.instances) {
       const policy = await this.instances.check(caller, replacement.instance.id, replacement);
@@ -109,6 +115,18 @@ export class InPlaceWriter {
   private hasChanged(before: InstanceRecord | undefined): boolean {
     const now = before && this.store.readNow((view) => findInstanceById(view, before.id));
     return now?.config['volatile.uuid.generation'] !== before?.config['volatile.uuid.generation'];
+  }
+
+  /** An instance that waits for a host path shows as stopped, but can start at any time. */
+  private requireNoneWaiting({ volumes }: InPlacePlan, restarts: boolean): void {
+    const waiting = this.store
+      .readNow((view) => volumes.flatMap(({ volume }) => attachmentsOf(view, volume)))
+      .map(({ instance }) => instance)
+      .find(({ id, config }) => this.runtime.awaitingPaths.has(id) && !(restarts && isBetweenRestarts(config)));
+    if (waiting === undefined) return;
+    const set = this.store.readNow((view) => stackNameOf(view, waiting));
+    const stop = set === undefined ? `incus stop ${waiting.name}` : `incus stack stop ${set.slice(STACK_SET_PREFIX.length)}`;
+    throw invalid(`Instance ${quote(waiting.name)} starts as soon as its host path is back. Run "${stop}" before a restore in place`);
   }
 
   private requireStopped({ users, volumes }: InPlacePlan): void {

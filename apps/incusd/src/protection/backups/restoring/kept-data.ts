@@ -5,6 +5,7 @@ import { type ApplyName, applyTitle } from '@incus/api/server/apply.js';
 import { ownerOfDependent } from '@incus/db/repositories/storage/dependent-volumes.js';
 import { requireSnapshotsAllowed } from '@incus/db/repositories/admission/project-rules.js';
 import { Fault, faultFrom } from '@incus/base/fault.js';
+import { IncusError } from '@incus/client/api-error.js';
 import { IncusClient } from '@incus/client/incus-client.js';
 import { Undo } from '@incus/base/undo.js';
 import { ApplySteps } from '@incus/client/apply-steps.js';
@@ -65,7 +66,9 @@ export async function keepData(client: IncusClient, objects: readonly ApplyName[
   const expires_at = new Date(clock.nowMs() + KEPT_MS).toISOString();
   for (const object of objects) {
     await steps.send('POST', snapshotUrl(object), { body: { name, expires_at } }).catch((error: unknown) => {
-      const { kind, message, detail } = faultFrom(`Nothing was changed. Failed to take a snapshot of ${applyTitle(object)}`, error);
+      // The answer to a request is meant for clients already.
+      const cause = error instanceof IncusError ? new Fault('internal', error.message) : error;
+      const { kind, message, detail } = faultFrom(`Nothing was changed. Failed to take a snapshot of ${applyTitle(object)}`, cause);
       const remedy = because('choice-required', 'discard', { label: 'Give up the present data', flag: '--discard' });
       throw new Fault(kind, message, { ...detail, ...remedy }, { cause: error });
     });
