@@ -79,6 +79,8 @@ export interface PoolCapabilities {
   readonly tracksChanges?: boolean;
   /** A snapshot copies the data while the writers are frozen. */
   readonly copiesSnapshots?: boolean;
+  /** A snapshot and a restore each copy the files into the pool's own file system, with reflinks if it has them. */
+  readonly copiesFiles?: boolean;
   /** A volume of files can grow beyond its `size`. */
   readonly ignoresSizes?: boolean;
   /** Unpacked images stay in the pool, and instances are clones of them. */

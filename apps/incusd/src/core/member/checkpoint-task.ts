@@ -22,6 +22,8 @@ export const CheckpointTaskSchema = z.object({
   snapshot: z.string().regex(/^[\w-]+$/),
   instances: z.array(z.number()).readonly(),
   volumes: z.array(z.number()).readonly(),
+  /** For `draft`: those of `volumes` that come back if the update fails. Absent: a failure is not rolled back. */
+  restored: z.array(z.number()).readonly().optional(),
   paths: z.array(z.string().startsWith('/')).readonly(),
   sinceMs: z.number(),
 });

@@ -38,6 +38,7 @@ export const DIR: StorageDriverDefinition = {
   capabilities: (config) => ({
     shared: isShared(config),
     copiesSnapshots: true,
+    copiesFiles: true,
     ignoresSizes: true,
     cachesImages: true,
     listsImages: false,

@@ -16,7 +16,7 @@ import { CheckpointFreezes, membersOf } from './checkpoint-freezes.js';
 import { storeIncomplete } from './checkpoint-record.js';
 import { forAll, takeSnapshot } from './checkpoint-requests.js';
 import { CheckpointTasks } from './checkpoint-tasks.js';
-import { memberOf, touches, writableMounts } from './covered-mounts.js';
+import { memberOf, restoredPart, touches, writableMounts } from './covered-mounts.js';
 import { isStoppedBy, savesAtStop, withFollowers } from './stopped-services.js';
 import { startedBy } from './rollback-choice.js';
 import { startRestarted } from './service-trials.js';
@@ -38,6 +38,8 @@ export interface Update {
 /** A checkpoint while it is taken. The services are in the order in which they start. */
 export interface Capture {
   checkpoint: Checkpoint;
+  /** See `ApplyPost.no_rollback`. */
+  readonly keepsFailure: boolean;
   /** The names of the services that worked before it. */
   readonly working: readonly string[];
   /** They stay stopped: the plan stops them anyway, or they are `waiting`. */
@@ -62,7 +64,7 @@ export class CheckpointInstant {
   /** By their names, in their order. */
   readonly steps: Readonly<Record<string, CaptureStep>> = {
     record: (_, held, { checkpoint }) => storeIncomplete(held, checkpoint),
-    draft: (run, held, { checkpoint }) => this.draft(run, held, checkpoint),
+    draft: (run, held, capture) => this.draft(run, held, capture),
     stop: (run, _, { stopped }) => stopAll(run, stopped),
     'close-gate': (run, held, capture) => this.closeGate(run, held, capture),
     'snapshot-roots': (run, _, { checkpoint }) => forAll(checkpoint.changed, (one) => takeSnapshot(run, one, checkpoint.snapshot)),
@@ -83,7 +85,7 @@ export class CheckpointInstant {
 
   /** Looks at the services and the host paths. It changes nothing. */
   async prepare(run: Run, held: HeldStack, update: Update): Promise<Capture> {
-    const { plan, objects, scope } = update;
+    const { plan, objects, scope, keepsFailure } = update;
     const services = await observe(run, servicesIn(this.store, held));
     const located = await this.withHostPaths(run, held, this.outline(run, held, update, services), services, scope.hostPaths);
     const clients = services.filter((one) => isUp(one) && scope.waiting.includes(one.object.name));
@@ -99,7 +101,7 @@ export class CheckpointInstant {
     const restarted = withFollowers(stores, others.filter(isRunning));
     const working = namesOf(services.filter((one) => isUp(one) && isRunning(one) && one.state.x_health?.status !== 'unhealthy'));
     const checkpoint = { ...located, working, stopped: [...(located.stopped ?? []), ...namesOf([...stopped, ...restarted])] };
-    return { checkpoint, working, stopped, waiting, gate: scope.gate, started: startedBy(plan.changes), restarted, writers };
+    return { checkpoint, keepsFailure, working, stopped, waiting, gate: scope.gate, started: startedBy(plan.changes), restarted, writers };
   }
 
   private outline(run: Run, held: HeldStack, { scope, plan, objects, before, stopped }: Update, services: readonly Observed[]): Checkpoint {
@@ -141,11 +143,12 @@ export class CheckpointInstant {
     return this.store.readNow((view) => writableMounts(view, [instance])).some((mount) => touches(checkpoint, mount));
   }
 
-  private async draft(run: Run, held: HeldStack, checkpoint: Checkpoint): Promise<void> {
+  private async draft(run: Run, held: HeldStack, { checkpoint, keepsFailure }: Capture): Promise<void> {
+    const wayBack = keepsFailure ? {} : { restored: restoredPart(checkpoint).volumes.map(({ id }) => id) };
     const { signal } = run.caller;
     const cancel = (): void => void this.tasks.cleanUp('release', run, held, checkpoint);
     signal.addEventListener('abort', cancel);
-    await this.tasks.run('draft', held, checkpoint).finally(() => signal.removeEventListener('abort', cancel));
+    await this.tasks.run('draft', held, checkpoint, wayBack).finally(() => signal.removeEventListener('abort', cancel));
   }
 
   /** After the stops, which let open requests end. If the gate does not close, the rollback keeps all data. */

@@ -20,6 +20,7 @@ import { forAll } from './checkpoint-requests.js';
 import type { DataKey } from './covered-mounts.js';
 import { type ExaminedPath, HostPathCopies } from './host-path-copies.js';
 import { MemberFreezes } from './member-freezes.js';
+import { type CopiedVolume, requireRoomForRollback } from './pool-room.js';
 
 /** What was copied ahead for the checkpoint of one set. */
 interface Drafts {
@@ -124,6 +125,10 @@ export class MemberCheckpoints {
     await this.copies.checkCheckpoint(task);
     const instances = this.store.readNow((view) => listInstancesByIds(view, task.instances));
     const roots = instances.filter(({ nodeId }) => nodeId === this.thisMember.id).map(rootVolumeOf);
+    if (task.restored !== undefined) {
+      const ofRoots = roots.map((root) => ({ pool: root.pool, ref: refOf(root), isRestored: true }));
+      await requireRoomForRollback(this.mounts, [...ofRoots, ...this.copiedVolumesOf(task, task.restored)]);
+    }
     await forAll([...roots, ...this.volumesOf(task)], async (volume) => {
       const { driver, spec } = this.mounts.usable(volume.pool);
       const draft = await driver.snapshots.draft?.(spec, { pool: spec, from: refOf(volume) }, signal);
@@ -136,11 +141,19 @@ export class MemberCheckpoints {
     await forAll(ofPaths, (mirror) => mirror.draft(signal));
   }
 
+  private copiedVolumesOf(task: CheckpointTask, restored: readonly number[]): CopiedVolume[] {
+    return this.volumesHere(task).map((volume) => ({ pool: volume.pool, ref: refOf(volume), isRestored: restored.includes(volume.id) }));
+  }
+
   /** Those with files that this member can read. */
-  private volumesOf({ volumes }: CheckpointTask): StorageVolumeRecord[] {
+  private volumesOf(task: CheckpointTask): StorageVolumeRecord[] {
+    return this.volumesHere(task).filter(({ contentType }) => contentType === 'filesystem');
+  }
+
+  private volumesHere({ volumes }: CheckpointTask): StorageVolumeRecord[] {
     const { id: here } = this.thisMember;
     return this.store
       .readNow((view) => volumes.flatMap((id) => findVolumeById(view, id) ?? []))
-      .filter(({ nodeId = here, contentType }) => nodeId === here && contentType === 'filesystem');
+      .filter(({ nodeId = here }) => nodeId === here);
   }
 }
