@@ -7,7 +7,16 @@ function setOf(id: string): RepositoryBackup {
   const name = id[0]!;
   const services = ['a', 'b'].map((one) => ({ name: one, backup: one === name ? id : '' }));
   return {
-    ...{ id, set: id, name, series: name, location: name, type: 'container', project: 'default', pool: 'p', size: 0, added: 0 },
+    id,
+    set: id,
+    name,
+    series: name,
+    location: name,
+    type: 'container',
+    project: 'default',
+    pool: 'p',
+    size: 0,
+    added: 0,
     created_at: new Date(Number(id.slice(1)) * 60_000).toISOString(),
     stack: { name: 'shop', series: name, services },
     volumes: [{ device: 'data', pool: 'p', name, series: `data-${name}`, dependent: false, backup: `data-${id}` }],

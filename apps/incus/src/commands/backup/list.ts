@@ -1,5 +1,5 @@
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import { BackupRuns } from '@incus/api/storage/backup-runs.js';
+import { BackupRuns, placesOfBackup } from '@incus/api/storage/backup-runs.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag } from '../../cli/flags.js';
 import type { Column } from '../../output/columns.js';
@@ -23,7 +23,7 @@ export const COLUMNS: Readonly<Record<string, Column<RepositoryBackup>>> = {
   s: { name: 'SIZE', show: (it) => binarySize(it.size) },
   a: { name: 'ADDED', show: (it) => binarySize(it.added) },
   L: { name: 'LOCATION', show: (it) => it.location },
-  v: { name: 'VOLUMES', show: (it) => (it.volumes ?? []).map(({ pool, name, path }) => path ?? `${pool}/${name}`).join('\n') },
+  v: { name: 'VOLUMES', show: (it) => placesOfBackup(it).join('\n') },
   N: { name: 'NOTES', show: notesOf },
 };
 

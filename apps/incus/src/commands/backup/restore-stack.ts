@@ -24,7 +24,7 @@ export async function restoreStack(
     });
 }
 
-/** Restores the sets of a run in place. No service runs meanwhile, because it would write to those that have data of a different date. */
+/** Restores each member's set in place. All services stay stopped until the last set is back, so that none meets data of two dates. */
 export async function restoreByMember(
   client: IncusClient,
   repositoryUrl: string,

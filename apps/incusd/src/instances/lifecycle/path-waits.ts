@@ -13,7 +13,7 @@ import { PathChecks } from './start/path-checks.js';
 
 const LOOK_MS = 1_000;
 
-/** Starts the instances that wait for a host path when it is back. A warning names each of them meanwhile. */
+/** Starts a waiting instance when its host path is back. Until then, a warning names the instance. */
 @Injectable()
 export class PathWaits {
   private readonly warned = new Map<number, string>();

@@ -19,8 +19,15 @@ type Row = readonly [facts: ClusterFacts, reported: string];
 
 const SHOP = { project: 'shop', name: 'x' };
 const WELL: RestoreProtection = {
-  ...{ repository: 'r', restorable_to: '2027-01-10T00:00:00Z', backup: 'b1', problem: '', left_out: [], same_disk: false },
-  ...{ overdue: false, proven_at: null, drill_error: '' },
+  repository: 'r',
+  restorable_to: '2027-01-10T00:00:00Z',
+  backup: 'b1',
+  problem: '',
+  left_out: [],
+  same_disk: false,
+  overdue: false,
+  proven_at: null,
+  drill_error: '',
 };
 
 function protectedAs(more: Partial<Protection>, jobs: readonly ScheduledJob[] = [], problem = ''): ClusterFacts {

@@ -17,7 +17,8 @@ function wordsOf(value: YamlValue): string[] {
 
 /** `entrypoint` replaces the image's command too. `command` alone keeps the image's entry point. */
 function commandKeys(service: YamlValue): ConfigMap {
-  const [entrypoint, command] = [service.get('entrypoint'), wordsOf(service.get('command'))];
+  const entrypoint = service.get('entrypoint');
+  const command = wordsOf(service.get('command'));
   if (!entrypoint.isGiven) return given({ 'oci.command': joinWords(command) });
   const words = [...wordsOf(entrypoint).filter((word, at) => word !== '' || at > 0), ...command];
   return words.length > 0 ? { 'oci.entrypoint': joinWords(words) } : entrypoint.fail('an empty entrypoint needs a command');

@@ -37,7 +37,7 @@ export class RepositoryDisks {
     return shared;
   }
 
-  /** For a repository that has answered. It is then never created anew below its mount point, also after it was removed from the server. */
+  /** Records the mount point of a repository that has answered. While that is not mounted, the server creates no repository below it. */
   async remember(url: string): Promise<void> {
     if (url.startsWith('/')) await this.known.noteMount(url);
   }

@@ -36,9 +36,9 @@ export interface WorkOrder {
 export interface BackupOrder extends WorkOrder {
   /** Reads everything, not only what has changed. */
   readonly full: boolean;
-  /** Stores the images of a stack, also without `backups.images`. */
   /** See `RepositoryBackupsPost.as_scheduled`. */
   readonly asScheduled?: boolean | undefined;
+  /** Stores the images of a stack, also without `backups.images`. */
   readonly images?: boolean | undefined;
   readonly lockPatienceMs?: number;
 }
