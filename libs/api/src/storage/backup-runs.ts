@@ -13,6 +13,9 @@ const hasVolumes = ({ volumes = [] }: RepositoryBackup): boolean => volumes.ever
 const overlap = (a: RepositoryBackup, b: RepositoryBackup): boolean =>
   a.location === b.location || heldServices(a).some((name) => heldServices(b).includes(name));
 
+export const isComplete = ({ volumes = [], stack, series }: RepositoryBackup): boolean =>
+  [...volumes, ...(stack?.series === series ? stack.services : [])].every(({ backup }) => backup !== '');
+
 /** The volumes as `POOL/NAME`, and the host paths. */
 export const placesOfBackup = ({ volumes = [] }: RepositoryBackup): string[] =>
   volumes.map(({ path, pool, name }) => path ?? `${pool}/${name}`);

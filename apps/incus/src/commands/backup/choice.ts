@@ -1,6 +1,6 @@
 import { isFromFuture } from '@incus/base/clock.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import { BackupRuns } from '@incus/api/storage/backup-runs.js';
+import { BackupRuns, isComplete } from '@incus/api/storage/backup-runs.js';
 import type { FlagValues } from '../../cli/flags.js';
 import { textFlag } from '../../cli/flags.js';
 import { endOfTime } from '../../input/local-time.js';
@@ -96,9 +96,6 @@ export async function chooseBackup(repository: Located, subject: Subject, { at, 
     );
   return found;
 }
-
-export const isComplete = ({ volumes = [], stack, series }: RepositoryBackup): boolean =>
-  [...volumes, ...(stack?.series === series ? stack.services : [])].every(({ backup }) => backup !== '');
 
 /** Those of the object that has the name now. Only if it has none, those of earlier ones, and last those of other servers. */
 function candidates(backups: readonly RepositoryBackup[], { type, name, pool }: Subject, project: string): readonly RepositoryBackup[] {

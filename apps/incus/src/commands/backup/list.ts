@@ -1,5 +1,5 @@
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import { BackupRuns, placesOfBackup } from '@incus/api/storage/backup-runs.js';
+import { BackupRuns, placesOfBackup, isComplete } from '@incus/api/storage/backup-runs.js';
 import { command } from '../../cli/command.js';
 import { boolFlag, columnsFlag, formatFlag } from '../../cli/flags.js';
 import type { Column } from '../../output/columns.js';
@@ -8,7 +8,7 @@ import { localDate } from '../../output/dates.js';
 import { checkListFormat, printListing } from '../../output/render.js';
 import { binarySize } from '../../output/sizes.js';
 import { locate } from '../objects/kind.js';
-import { backupsAround, isComplete, listBackups } from './choice.js';
+import { backupsAround, listBackups } from './choice.js';
 import { REPOSITORY } from './repository-kind.js';
 import { nameText, shortId, subjectOf, volumeFlag, bucketFlag } from './subject.js';
 

@@ -18,9 +18,6 @@ type Known = Pick<BackupRepositoryRecord, 'damage' | 'incomplete'>;
 export const isDamaged = ({ damage, incomplete = [] }: Known, id: string): boolean =>
   [...(damage?.backups ?? []), ...incomplete].some((known) => id.startsWith(known));
 
-export const isComplete = ({ volumes = [], stack, series }: RepositoryBackup): boolean =>
-  [...volumes, ...(stack?.series === series ? stack.services : [])].every(({ backup }) => backup !== '');
-
 /** The volumes that a set has lost, for people. */
 export const missingVolumes = ({ volumes = [] }: RepositoryBackup): string =>
   volumes.flatMap(({ pool, name, path, backup }) => (backup === '' ? (path ?? `${pool}/${name}`) : [])).join(', ');

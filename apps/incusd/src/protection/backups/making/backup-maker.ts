@@ -1,3 +1,4 @@
+import { isComplete } from '@incus/api/storage/backup-runs.js';
 import { Inject, Injectable } from '@nestjs/common';
 import { conflict, Fault } from '@incus/base/fault.js';
 import type { BackupService, RepositoryBackup } from '@incus/api/storage/backup-repository.js';
@@ -13,7 +14,7 @@ import { IncompleteSnapshot, type SavedSnapshot } from '@incus/drivers/restic/sa
 import { clock } from '../../../core/clock.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { backupOf } from '../core/backup-labels.js';
-import { isComplete, listContents, partsOfSet } from '../core/repository-contents.js';
+import { listContents, partsOfSet } from '../core/repository-contents.js';
 import { holdersOf } from '../core/series.js';
 import { findSubject, shownName, type Subject, type AnySubject } from '../core/subjects.js';
 import type { BackupOrder, WorkOrder } from '../core/work-order.js';

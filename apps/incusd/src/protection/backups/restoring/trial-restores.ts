@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { notFound, publicMessageOf } from '@incus/base/fault.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import { BackupRuns } from '@incus/api/storage/backup-runs.js';
+import { BackupRuns, isComplete } from '@incus/api/storage/backup-runs.js';
 import { isTrue, quote } from '@incus/api/values/go-text.js';
 import { findInstance, getInstance } from '@incus/db/repositories/instances/instances.repository.js';
 import type { Store } from '@incus/db/store/store.js';
@@ -11,7 +11,7 @@ import { APPLY_KEYS, urlOfMark } from '@incus/api/server/apply.js';
 import { type Caller, daemonIn } from '../../../core/access/caller.js';
 import { StoreOf } from '../../../core/store.port.js';
 import { BackupCatalog, type FoundBackup } from '../core/backup-catalog.js';
-import { isComplete, isDamaged } from '../core/repository-contents.js';
+import { isDamaged } from '../core/repository-contents.js';
 import { requireLayout } from '../core/backup-labels.js';
 import { isInPool, type Subject } from '../core/subjects.js';
 import type { WorkOrder } from '../core/work-order.js';

@@ -3,10 +3,9 @@ import { groupedBy } from '@incus/base/grouped-by.js';
 import { isFromFuture } from '@incus/base/clock.js';
 import type { RecoveryStep } from '@incus/api/storage/backup-recovery.js';
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import { BackupRuns } from '@incus/api/storage/backup-runs.js';
+import { BackupRuns, isComplete } from '@incus/api/storage/backup-runs.js';
 import { quote } from '@incus/api/values/go-text.js';
 import type { Item, LostObject, Recovery } from '@incus/db/repositories/backups/backup-recovery.repository.js';
-import { isComplete } from '../core/repository-contents.js';
 import { claimsOf } from '../core/series.js';
 import { section } from './lost-content.js';
 

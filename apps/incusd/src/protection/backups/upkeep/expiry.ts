@@ -1,6 +1,6 @@
 import type { RepositoryBackup } from '@incus/api/storage/backup-repository.js';
-import { BackupRuns } from '@incus/api/storage/backup-runs.js';
-import { isComplete, partsOfSet } from '../core/repository-contents.js';
+import { BackupRuns, isComplete } from '@incus/api/storage/backup-runs.js';
+import { partsOfSet } from '../core/repository-contents.js';
 
 /**
  * The backups that a prune removes. Pure.
